@@ -184,6 +184,7 @@ mod tests {
         counters.count_layer(LayerBug::BackupTorn, Mark::Reached);
         counters.count_layer(LayerBug::BackupTorn, Mark::Reached);
         counters.count_layer(LayerBug::BackupTorn, Mark::Triggered);
+
         assert!(read(&path).unwrap().iter().all(|count| count.reached + count.triggered == 0));
         let mut counts = read_layers(&path).unwrap();
         counts.retain(|count| count.reached + count.triggered > 0);

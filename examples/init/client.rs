@@ -20,14 +20,17 @@ fn perform(address: &str, timeout: Duration, operation: &Value) -> Result<Value>
         Some("write") => format!("SET {key} {value}\n"),
         _ => format!("CAS {key} {} {}\n", value[0], value[1]),
     };
+
     let Ok(mut connection) = TcpStream::connect_timeout(&address.parse()?, timeout) else {
         // Nothing was sent.
         return Ok(json!({"type": "fail", "error": "no-connection"}));
     };
     connection.set_read_timeout(Some(timeout))?;
     connection.write_all(request.as_bytes())?;
+
     let mut answer = String::new();
     BufReader::new(connection).read_line(&mut answer)?;
+
     Ok(match answer.trim() {
         "OK" => json!({"type": "ok"}),
         "MISMATCH" => json!({"type": "fail", "error": "mismatch"}),
@@ -44,10 +47,13 @@ fn main() -> Result<()> {
     let timeout = Duration::from_millis(init["attempt_ms"].as_u64().ok_or("no timeout")?);
     let names = Vec::from_iter(init["nodes"].as_object().ok_or("no nodes")?.keys());
     let pinned = names.iter().position(|name| init["node"] == name.as_str());
+
     // The process ID spreads the clients that are not pinned over the nodes.
     let mut first = pinned.unwrap_or(std::process::id() as usize);
+
     // `reuse` is true because no connection outlives its operation, so a late answer cannot be taken for the next one.
     writeln!(std::io::stdout(), "{}", json!({"type": "ready", "reuse": true}))?;
+
     for line in lines {
         let operation: Value = serde_json::from_str(&line?)?;
         let mut answer = Value::Null;
@@ -64,9 +70,11 @@ fn main() -> Result<()> {
                 break;
             }
         }
+
         // A client that is not pinned stays with a node until that node fails.
         let has_served = answer["error"].is_null() || answer["error"] == "mismatch";
         first = pinned.unwrap_or(if has_served { last } else { last + 1 });
+
         answer["id"] = operation["id"].clone();
         answer["node"] = names[last].as_str().into();
         writeln!(std::io::stdout(), "{answer}")?;

@@ -65,8 +65,11 @@ pub(crate) fn satisfies(recorded: &Recorded, level: Level) -> Option<bool> {
                 Order::RealTime => true,
             }
     };
+
     let count = recorded.transactions.len();
     let outcome = |txn: usize| recorded.transactions[txn].outcome;
+
+    // A transaction with an unknown outcome may or may not have committed, so every subset is tried.
     Some((0..1_usize << count).any(|subset| {
         let is_in = |txn: usize| subset >> txn & 1 == 1;
         let fits = (0..count).all(|txn| match outcome(txn) {
@@ -212,6 +215,7 @@ impl Execution<'_> {
                         self.writes(*other, *key) && writer.is_none_or(|writer| writer < *other)
                     });
                 };
+
                 match &ops[earlier] {
                     Op::Read(_, before) => before == read,
                     Op::Write(_, value) => {
@@ -225,6 +229,7 @@ impl Execution<'_> {
                                 Op::Read(other, list) if other == key => Some(list.clone()),
                                 _ => None,
                             });
+
                         let mut own = Vec::new();
                         for op in &ops[..number] {
                             if let Op::Write(other, value) = op
@@ -233,6 +238,7 @@ impl Execution<'_> {
                                 self.apply(&mut own, *value);
                             }
                         }
+
                         if self.recorded.data_type == DataType::Register {
                             return read == &vec![*value];
                         }

@@ -112,11 +112,13 @@ fn compare_notes(row: &[String], report: &Report) {
     ] {
         assert!(!note.starts_with(violated) || !holds(report, level), "{file}: {note}");
     }
+
     if file.starts_with("awdit") {
         // AWDIT's causal level is the same as this checker's. AWDIT's other two levels include the
         // order of each process. So they imply this checker's levels of the same name, but not the
         // other way round.
         assert_eq!(holds(report, Level::Causal), note.starts_with("RC RA CC hold"), "{file}");
+
         let is_atomic = note.starts_with("RC RA");
         assert!(
             !is_atomic || note.starts_with("RC RA CC violated") || holds(report, Level::ReadAtomic),

@@ -67,11 +67,13 @@ pub(crate) fn timeline(
     let count = counts.start + random.below(counts.len());
     let clients = 1 + random.below(4);
     let has_final_reads = random.percent(50);
+
     let mut transactions = Vec::new();
     let mut events = Vec::new();
     let mut value = 0;
     let mut open: Vec<Option<usize>> = vec![None; clients];
     let mut processes: Vec<u64> = (0..clients as u64).collect();
+
     while transactions.len() < count || open.iter().any(Option::is_some) {
         let client = random.below(clients);
         if let Some(txn) = open[client].take() {
@@ -98,11 +100,13 @@ pub(crate) fn timeline(
             transactions.push(transaction);
         }
     }
+
     if has_final_reads {
         let ops = (0..keys).map(|key| Op::Read(key, Vec::new())).collect();
         events.extend([Event::Invoke(transactions.len()), Event::Complete(transactions.len())]);
         transactions.push(Transaction { process: 999, outcome: Outcome::Ok, ops });
     }
+
     Recorded { data_type, transactions, events }
 }
 
@@ -118,12 +122,14 @@ fn execute(random: &mut Random, recorded: &mut Recorded, store: &Store) {
     }
     order.sort_unstable();
     let order: Vec<usize> = order.into_iter().map(|(_, txn)| txn).collect();
+
     let mut effects: Vec<Vec<Op>> = Vec::new();
     for txn in order {
         let mut snapshot = effects.len();
         if random.percent(store.stale) {
             snapshot = random.below(snapshot + 1);
         }
+
         let mut ops = recorded.transactions[txn].ops.clone();
         for place in 0..ops.len() {
             let mut seen =
@@ -144,6 +150,7 @@ fn execute(random: &mut Random, recorded: &mut Recorded, store: &Store) {
                 }
             }
         }
+
         let takes_effect = match recorded.transactions[txn].outcome {
             Outcome::Ok => true,
             Outcome::Fail => random.percent(store.dirty),

@@ -57,6 +57,7 @@ impl Recorded {
                 }
             }
         }
+
         history
     }
 
@@ -70,6 +71,7 @@ impl Recorded {
                 |op| if let Op::Write(key, value) = op { Some((*key, *value)) } else { None },
             )
             .collect();
+
         let transactions = kept.iter().map(|txn| {
             let mut transaction = self.transactions[*txn as usize].clone();
             transaction.ops.retain_mut(|op| match op {
@@ -82,10 +84,12 @@ impl Recorded {
             });
             transaction
         });
+
         let events = self.events.iter().filter_map(|event| match event {
             Event::Invoke(txn) => place(*txn).map(Event::Invoke),
             Event::Complete(txn) => place(*txn).map(Event::Complete),
         });
+
         Self {
             data_type: self.data_type,
             transactions: transactions.collect(),

@@ -69,12 +69,14 @@ fn check_proofs(
     let (report, cases) =
         check_with_cases(&recorded.history(), levels, Limits::default(), &|| false);
     check_names(&report)?;
+
     let names = Names {
         data_type: recorded.data_type,
         transaction: &|txn| format!("T{txn}"),
         key: &|key| format!("k{key}"),
         value: &|_, value| value.to_string(),
     };
+
     for anomaly in &report.anomalies {
         let text = cases.explain(anomaly, &names).join(" ");
         let sentences: Vec<_> = text.trim_end_matches('.').split(". ").collect();
@@ -86,6 +88,7 @@ fn check_proofs(
         let context = |why| format!("{why}\n{} of {:?}: {text}", anomaly.name(), part.transactions);
         *counts.entry(checked.map_err(context)?).or_default() += 1;
     }
+
     Ok(report)
 }
 

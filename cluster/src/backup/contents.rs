@@ -46,6 +46,7 @@ impl Contents {
                         return Err("the entries have a gap");
                     }
                 }
+
                 for entry in &batch.entries {
                     self.last = Position { term: entry.term, index: entry.index };
                     if let Some(configuration) = &entry.configuration {
@@ -55,6 +56,7 @@ impl Contents {
             }
             _ => return Err("a record is out of order"),
         }
+
         Ok(())
     }
 

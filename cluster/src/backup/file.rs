@@ -265,10 +265,12 @@ impl Reader {
     pub(super) fn open(path: &Path) -> Result<Reader, BackupError> {
         let failed = BackupError::io("read", path);
         let damaged = |message| BackupError::Damaged { path: path.to_owned(), message };
+
         // Opening a named pipe would wait for a writer.
         if !fs::metadata(path).map_err(&failed)?.is_file() {
             return Err(damaged("it is not a regular file".to_owned()));
         }
+
         // The outer error is a failed read. The inner error says what is wrong with the header.
         let read_header = || {
             let mut file = File::open(path)?;
@@ -281,6 +283,7 @@ impl Reader {
             Ok(opened) => opened,
             Err(_) => read_header().map_err(&failed)?.map_err(damaged)?,
         };
+
         let size = file.metadata().map_err(failed)?.len();
         let sealed_length = header.length;
         if size < sealed_length {
@@ -291,6 +294,7 @@ impl Reader {
                 "it has {size} bytes, but was written with {sealed_length}"
             )));
         }
+
         let file = BufReader::new(file);
         let contents = Contents::default();
         let path = path.to_owned();
@@ -305,6 +309,7 @@ impl Reader {
         if left == 0 && self.contents.has_state {
             return Ok(None);
         }
+
         let mut prefix = [0; PREFIX_SIZE];
         let Some(left) = left.checked_sub(PREFIX_SIZE as u64) else {
             return Err(self.damaged(format!("its records end early, at byte {at}")));
@@ -314,6 +319,7 @@ impl Reader {
         if length > RECORD_MAX || length as u64 > left {
             return Err(self.damaged(format!("the record at byte {at} is too long")));
         }
+
         let mut body = vec![0; length];
         self.file.read_exact(&mut body).map_err(BackupError::io("read", &self.path))?;
         self.offset += (PREFIX_SIZE + length) as u64;
@@ -322,6 +328,7 @@ impl Reader {
         if self.crc != u32_at(&prefix, 4) {
             return Err(self.damaged(format!("the checksum of the record at byte {at} is wrong")));
         }
+
         let response = BackupResponse::decode(bytes::Bytes::from(body)).ok();
         let Some(part) = response.and_then(|response| response.part) else {
             return Err(self.damaged(format!("a record cannot be decoded, at byte {at}")));

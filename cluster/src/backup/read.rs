@@ -44,12 +44,14 @@ pub(super) fn read(
             store.apply_entry(&wire::decode_entry(entry));
         }
     };
+
     apply(early_entries);
     while let Some(part) = next_part(&mut reader, &mut progress)? {
         if let Part::Entries(batch) = part {
             apply(batch.entries);
         }
     }
+
     let summary = reader.summary();
     if let Some(revision) = revision
         && revision != store.applied()
@@ -81,10 +83,12 @@ fn read_state(
             }
         }
     });
+
     // `import` takes only I/O errors, so an error of the reader was wrapped and is unwrapped here.
     let store = Store::import(Bugs::NONE, blocks).map_err(|error| {
         error.downcast::<BackupError>().unwrap_or_else(|error| reader.damaged(error.to_string()))
     })?;
+
     let claimed = reader.contents.first_revision();
     let held = store.applied();
     if claimed != held {

@@ -87,9 +87,11 @@ pub fn restore(
     let Target { data, founders, revision } = target;
     check_founders(founders)?;
     refuse_used(data)?;
+
     let existing_target = fs::metadata(data).ok();
     let staging =
         if existing_target.is_some() { data.join(STAGING) } else { with_suffix(data, STAGING)? };
+
     let (summary, backed_up) = read(file, *revision, &mut progress)?;
     let last = Position { index: first_revision(&summary, now_us())?, term: summary.last_term + 1 };
     let store = backed_up.restored_at(last.index);
@@ -103,6 +105,7 @@ pub fn restore(
     // Another restore may have renamed the locked directory meanwhile.
     refuse_used(data)?;
     clear(&staging).map_err(&failed)?;
+
     let name = |id: NodeId| format!("{PREFIX}{id}");
     let mut write_and_publish = || {
         for &node in founders.keys() {
@@ -118,6 +121,7 @@ pub fn restore(
                 drop(give(&path, owner));
             }
         }
+
         let publish = || {
             locked_staging.sync_all()?;
             if existing_target.is_none() {
@@ -131,8 +135,10 @@ pub fn restore(
         };
         publish().map_err(BackupError::io("create", data))
     };
+
     // Give the space back. What cannot be removed now is removed by the next restore.
     write_and_publish().inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
+
     Ok(Restored {
         cluster,
         from_revision: backed_up.applied(),

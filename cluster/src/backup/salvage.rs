@@ -26,17 +26,20 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
         let message = format!("{} is not the data directory of a node", data.display());
         return Err(BackupError::Refused(message));
     }
+
     let mut writer = Writer::create(file)?;
     let Remains { cluster, snapshot, store, entries, has_shards } = read_remains(data, id)?;
     if has_shards {
         let message = format!("{} holds shards, and a backup cannot hold them", data.display());
         return Err(BackupError::Refused(message));
     }
+
     let mut append = |part| {
         let refuse = |problem| BackupError::Refused(format!("{}: {problem}", data.display()));
         let order_check = writer.append(part)?;
         order_check.map_err(refuse)
     };
+
     append(Part::Head(BackupHead {
         cluster,
         node: id,
@@ -45,15 +48,18 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
         keys: store.key_count() as u64,
         ..BackupHead::default()
     }))?;
+
     let mut crc = 0;
     for block in store.export() {
         crc = crc32c::crc32c_append(crc, &block);
         append(Part::Block(block.into()))?;
     }
     append(Part::End(crc))?;
+
     for entry in entries {
         append(Part::Entries(BackupEntries { entries: vec![wire::encode_entry(entry)] }))?;
     }
+
     writer.seal(/* is_closed */ true)
 }
 

@@ -80,6 +80,7 @@ pub async fn take(
     if source.nodes.is_empty() {
         return Err(BackupError::Refused("a backup needs the address of a node".to_owned()));
     }
+
     let writer = SharedWriter(Arc::new(Mutex::new(Writer::create(file)?)));
     let result = {
         let mut transfer = Transfer { source, writer: &writer, progress: &mut progress };
@@ -97,6 +98,7 @@ pub async fn take(
             }
         }
     };
+
     let close = |writer: &mut Writer| {
         if writer.contents.has_state {
             writer.seal(/* is_closed */ true)
@@ -206,6 +208,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
         let mut broken_copies = 0;
         // The last interruption of each node since a node has served.
         let mut problems: BTreeMap<SocketAddr, Interruption> = BTreeMap::new();
+
         for &node in self.source.nodes.iter().cycle() {
             let mut has_served = false;
             let Some(problem) = self.receive(node, &mut has_served).await? else { break };
@@ -214,12 +217,14 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             if problem.is_final && !has_served && !self.writer.lock().contents.has_state {
                 return Err(BackupError::Refused(problem.reason));
             }
+
             (self.progress)(Progress::Waiting { reason: format!("{node}: {}", problem.reason) });
             if has_served {
                 last_served_at = Instant::now();
                 problems.clear();
             }
             problems.insert(node, problem);
+
             let is_late = last_served_at.elapsed() >= self.source.timeout;
             if self.writer.lock().contents.has_state {
                 if has_served {
@@ -233,6 +238,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 }
                 self.writer.run(Writer::clear).await?;
             }
+
             sleep(RETRY_PAUSE).await;
         }
         Ok(())
@@ -269,6 +275,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             Ok(Err(reason)) => return Ok(Some(Interruption::new(reason))),
             Err(_) => return Ok(Some(Interruption::new("no answer"))),
         };
+
         let mut silence_limit = self.source.attempt();
         let mut last_sealed_at = None::<Instant>;
         let mut has_unsealed_records = false;
@@ -277,6 +284,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 Ok(part) => part,
                 Err(interruption) => return Ok(Some(interruption)),
             };
+
             let is_keepalive = matches!(&part, Part::Entries(batch) if batch.entries.is_empty());
             if !is_keepalive {
                 let order_check = self.writer.run(|writer| writer.append(part)).await?;
@@ -286,6 +294,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 has_unsealed_records = true;
             }
             *has_served = true;
+
             let (has_state, bytes, total) = {
                 let writer = self.writer.lock();
                 let total = writer.contents.head.as_ref().map_or(0, |head| head.size);
@@ -300,6 +309,7 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             if !self.source.follow {
                 return Ok(None);
             }
+
             // Sealing makes the records durable: at once the first time, then at intervals.
             let is_seal_due = last_sealed_at
                 .is_none_or(|at| has_unsealed_records && at.elapsed() >= SEAL_INTERVAL);

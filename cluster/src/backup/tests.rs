@@ -95,9 +95,11 @@ fn every_archived_revision_is_the_state_that_the_cluster_had() {
     let summary = verify(&path, |_| {}).unwrap();
     assert_eq!((summary.first_revision, summary.last_revision, summary.keys), (FIRST, LAST, 2));
     assert_eq!(summary.bytes, fs::metadata(&path).unwrap().len());
+
     for revision in FIRST..=LAST {
         assert_eq!(load(&path, Some(revision)).unwrap().digests(), state_at(revision).digests());
     }
+
     for outside in [FIRST - 1, LAST + 1] {
         let error = load(&path, Some(outside)).unwrap_err().to_string();
         assert!(error.contains("holds revisions 4 to 7"), "{error}");
@@ -120,12 +122,14 @@ fn a_backup_that_is_cut_anywhere_or_has_any_byte_damaged_is_refused_and_changes_
                 other => panic!("{other:?}"),
             }
         };
+
         for at in 0..whole.len() {
             assert!(refusal(&whole[..at]).contains("was cut"), "{at}");
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at % 8);
             refusal(&flipped);
         }
+
         if is_closed {
             refusal(&[&whole[..], &[0]].concat());
         }
@@ -142,6 +146,7 @@ fn an_archive_whose_writer_was_killed_is_usable_up_to_its_last_seal() {
     let sealed = writer.seal(false).unwrap();
     writer.append(entry(LAST)).unwrap().unwrap();
     drop(writer);
+
     let whole = fs::read(&path).unwrap();
     for end in sealed.bytes as usize..=whole.len() {
         fs::write(&path, &whole[..end]).unwrap();
@@ -154,10 +159,12 @@ fn an_archive_whose_writer_was_killed_is_usable_up_to_its_last_seal() {
 fn a_writer_refuses_gaps_existing_files_and_a_second_writer() {
     let (folder, path) = backup(true);
     assert!(matches!(Writer::create(&path), Err(BackupError::Refused(_))));
+
     let other = folder.path().join("other");
     let mut writer = begin(&other);
     assert!(matches!(Writer::create(&other), Err(BackupError::Refused(_))));
     assert_eq!(writer.append(entry(6)).unwrap(), Err("the entries have a gap"));
+
     drop(writer);
     assert_eq!(names(folder.path()), ["backup"]);
 }
@@ -169,6 +176,7 @@ fn nothing_that_an_old_client_remembers_is_valid_after_a_restore() {
         let target = Target { revision: Some(5), ..Target::new(folder.path().join(name)) };
         restore(&path, &target, |_| {}).unwrap()
     };
+
     let first = restore_to("first");
     let second = restore_to("second");
     assert!(first.revision > 1 << 50 && second.revision > first.revision);
@@ -180,9 +188,11 @@ fn nothing_that_an_old_client_remembers_is_valid_after_a_restore() {
     let a = store.get(b"a").unwrap();
     assert_eq!((&a.value[..], a.created, a.revision), (&b"1"[..], revision, revision));
     assert_eq!(store.read(b"lock"), None);
+
     for watched in [FIRST, first.revision + 1, revision] {
         assert!(store.changes(watched, &KeyRange::of_key(&"a".into())).is_err());
     }
+
     assert_eq!(store.apply(revision + 1, &log()[3]).answer, Answer::SessionExpired);
     let renewal = command(0, Action::RenewLease { lease: 2 });
     assert_eq!(store.apply(revision + 2, &renewal).answer, Answer::LeaseNotFound);
@@ -203,6 +213,7 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
     let (folder, path) = backup(true);
     let founders = [(1, None), (2, None), (3, None)].into();
     let target = Target { founders, ..Target::new(folder.path().join("data")) };
+
     for victim in [3, 1, 2] {
         // Unwinding skips the cleanup after errors, as a kill does.
         let kill = |progress| {
@@ -213,6 +224,7 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
         assert!(catch_unwind(AssertUnwindSafe(|| restore(&path, &target, kill))).is_err());
         assert_eq!(names(folder.path()), ["backup", "data.restoring"]);
     }
+
     let restored = restore(&path, &target, |_| {}).unwrap();
     assert_eq!(names(folder.path()), ["backup", "data"]);
     for (id, data) in &restored.directories {
@@ -220,6 +232,7 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
         assert_eq!((cluster, store.applied()), (restored.cluster, restored.revision));
         assert_eq!(store.read(b"a"), Some("3".into()));
     }
+
     assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
 }
 
@@ -229,11 +242,13 @@ fn a_restore_keeps_an_existing_directory_and_refuses_what_cannot_work() {
     let data = folder.path().join("data");
     fs::DirBuilder::new().mode(0o710).create(&data).unwrap();
     fs::create_dir_all(data.join(".restoring/node-7")).unwrap();
+
     let address = Some(([127, 0, 0, 1], 7101).into());
     let twice = Target { founders: [(1, address), (2, address)].into(), ..Target::new(&data) };
     for target in [twice, Target::new(&path)] {
         assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
     }
+
     let before = data.metadata().unwrap();
     restore(&path, &Target::new(data.join(".")), |_| {}).unwrap();
     let after = data.metadata().unwrap();
@@ -247,11 +262,13 @@ fn a_salvage_changes_nothing_in_the_directory() {
     let (folder, path) = backup(true);
     let restored = restore(&path, &Target::new(folder.path().join("data")), |_| {}).unwrap();
     let data = &restored.directories[&1];
+
     let log = restored.directories[&1].join("wal-00000001");
     let mut torn = fs::read(&log).unwrap();
     torn[1000] = 1;
     fs::write(&log, &torn).unwrap();
     fs::rename(data.join("lock"), data.join("snapshot.tmp")).unwrap();
+
     let before = names(data);
     assert_eq!(salvage(data, 1, &folder.path().join("salvaged")).unwrap().keys, restored.keys);
     assert!(names(data) == before && fs::read(&log).unwrap() == torn);

@@ -158,6 +158,7 @@ impl Command {
         let [stored_kind] = take(input)?;
         let [session, sequence, acknowledged] =
             [take_number(input)?, take_number(input)?, take_number(input)?];
+
         // Kinds 1 to 6 have the same content as 8 to 13.
         let current_kind =
             if stored_kind < FIRST_WITH_REVISION { stored_kind + 7 } else { stored_kind };
@@ -180,6 +181,7 @@ impl Command {
             7 if stored_kind == 7 => Action::OpenSession,
             kind => Action::decode(kind, input)?,
         };
+
         input.is_empty().then_some(Command { session, sequence, acknowledged, action })
     }
 
@@ -290,6 +292,7 @@ mod tests {
             ],
             otherwise: vec![Operation::Delete(key.clone())],
         };
+
         let actions = [
             Action::Write { key: key.clone(), value: to.clone() },
             Action::Delete { key: key.clone() },
@@ -307,6 +310,7 @@ mod tests {
             Action::AcquireLock { name: key.clone(), value: to, lease: 5 },
             Action::ReleaseLock { name: key, token: 7 },
         ];
+
         for action in actions {
             let command = Command { session: 7, sequence: u64::MAX, acknowledged: 3, action };
             let bytes = command.encode();

@@ -89,6 +89,7 @@ impl Keys {
                 }
             }
         }
+
         for (key, old) in old_values {
             // Record the net change for watches. A key that is absent before and after has none.
             let new = self.map.get(&key);
@@ -96,6 +97,7 @@ impl Keys {
                 self.recent.push(index, &key, new);
             }
         }
+
         Ok(results)
     }
 
@@ -113,6 +115,7 @@ impl Keys {
             *size += bytes;
             if *size <= RESULT_BYTES_MAX { Ok(()) } else { Err(Answer::TooLarge) }
         };
+
         // `new` is the key's next value and lease (0 for none), or `None` to delete the key.
         let (key, new) = match operation {
             Operation::Read(_) | Operation::Range(_) => {
@@ -137,6 +140,7 @@ impl Keys {
             }
             Operation::Delete(key) => (key, None),
         };
+
         let created = self.map.get(key).map_or(index, |old| old.created);
         let new = new.map(|(value, lease)| StoredValue { value, created, revision: index, lease });
         let old = self.replace(key, new);
@@ -161,10 +165,12 @@ impl Store {
             self.mark(Bug::TransactionAtLeader, decided != holds);
         }
         let succeeded = decided.unwrap_or(holds);
+
         let mut operations = if succeeded { then } else { otherwise };
         // `None`, unless the bug `transaction-in-halves` postpones a change and reports it as
         // done.
         let held_back = self.hold_back(&mut operations);
+
         match self.keys.execute(index, &operations) {
             Ok(mut results) => {
                 if held_back.is_some() {

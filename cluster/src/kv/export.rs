@@ -61,9 +61,11 @@ impl Store {
         // Implements the bug `snapshot-drops-sessions`.
         let drops_sessions = self.bugs.has(Bug::SnapshotDropsSessions);
         let sessions = if drops_sessions { None } else { Some(&self.sessions.table) };
+
         let mut head = vec![HEAD];
         put_number(&mut head, self.applied);
         put_number(&mut head, self.sessions.evicted);
+
         let Keys { map, leases, recent } = &self.keys;
         let detaches_leases = self.bugs.has(Bug::SnapshotDetachesLeases);
         let leases = leases.table.iter().map(|(id, lease)| encode_lease(*id, lease));
@@ -75,11 +77,14 @@ impl Store {
                 encode_pair(key, stored)
             }
         });
+
         let sessions =
             sessions.into_iter().flatten().map(|(id, session)| encode_session(*id, session));
+
         let mut oldest = vec![OLDEST_REVISION];
         put_number(&mut oldest, recent.oldest);
         let recent = std::iter::once(oldest).chain(recent.encoded(0).map(encode_change));
+
         BlockPacker(std::iter::once(head).chain(leases).chain(pairs).chain(sessions).chain(recent))
     }
 
@@ -181,10 +186,12 @@ fn encode_answer(bytes: &mut Vec<u8>, answer: &Answer) {
         Answer::Held(token) => (13, Some(token)),
         Answer::TooLarge => (14, None),
     };
+
     bytes.push(kind);
     if let Some(number) = number {
         put_number(bytes, *number);
     }
+
     match answer {
         Answer::Leased { ttl_ms, .. } => put_length(bytes, *ttl_ms as usize),
         Answer::Transaction(result) => {
@@ -238,6 +245,7 @@ impl Import {
         if (kind == HEAD) != is_first {
             return None;
         }
+
         match kind {
             HEAD => self.head = Some((take_number(rest)?, take_number(rest)?)),
             PAIR_WITHOUT_REVISIONS => {
@@ -296,6 +304,7 @@ impl Import {
             }
             _ => return None,
         }
+
         Some(())
     }
 

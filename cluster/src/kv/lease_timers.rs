@@ -45,11 +45,13 @@ impl LeaseTimers {
             return;
         }
         let leases = leases.clone();
+
         // Implements the bug `lease-ends-at-election`: a new leader treats all leases as expired.
         let ends_all = self.known.is_none() && store.bugs.has(Bug::LeaseEndsAtElection);
         if ends_all {
             store.mark(Bug::LeaseEndsAtElection, !leases.is_empty());
         }
+
         let known = self.known.replace(leases.clone()).unwrap_or_default();
         for change in known.diff(&leases) {
             let (id, lease) = match change {
@@ -59,6 +61,7 @@ impl LeaseTimers {
                     continue;
                 }
             };
+
             // Leases also change when keys are attached to them.
             let is_new_or_renewed =
                 self.deadlines.get(id).is_none_or(|(renewed, _)| *renewed != lease.renewed);
@@ -67,6 +70,7 @@ impl LeaseTimers {
                 self.deadlines.insert(*id, (lease.renewed, now + ttl_us));
             }
         }
+
         self.find_next();
     }
 

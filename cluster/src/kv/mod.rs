@@ -232,10 +232,12 @@ impl Store {
         if self.held_back.is_some() {
             self.finish_transaction(index);
         }
+
         let fresh = |answer| Applied { answer, replayed: false };
         let Some(command) = Command::decode(bytes) else { return fresh(Answer::Malformed) };
         // The commands of older versions have no revision.
         let revision = if Command::keeps_revisions(bytes) { index } else { 0 };
+
         if command.action == Action::OpenSession {
             self.sessions.open(index);
             return fresh(Answer::Opened(index));
@@ -244,6 +246,7 @@ impl Store {
         if !has_session {
             return fresh(self.execute(index, revision, command.action));
         }
+
         let known = self.sessions.look_up(index, command.session, command.sequence);
         match known {
             Lookup::Expired => return fresh(Answer::SessionExpired),
@@ -272,6 +275,7 @@ impl Store {
             Lookup::Applied(answer) => return Applied { answer, replayed: true },
             Lookup::Stale => return fresh(Answer::SessionStale),
         }
+
         let answer = self.execute(index, revision, command.action);
         let Command { session, sequence, acknowledged, .. } = command;
         self.sessions.record(session, sequence, acknowledged, answer.clone());
@@ -287,6 +291,7 @@ impl Store {
             // this entry.
             self.keys.recent = RecentChanges::new(index + 1);
         }
+
         match action {
             Action::Write { key, value } => {
                 self.keys.write(revision, key, value, NO_LEASE);

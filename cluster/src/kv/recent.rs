@@ -129,6 +129,7 @@ impl RecentChanges {
         if revision < self.oldest {
             return;
         }
+
         // The changes of one revision stay in one block, so that they are dropped together.
         let is_full =
             |block: &Arc<Block>| block.bytes.len() >= BLOCK_BYTES && block.last() < revision;
@@ -138,6 +139,7 @@ impl RecentChanges {
             let block = Block { changes: Vec::new(), bytes: Vec::with_capacity(capacity) };
             self.blocks.push_back(Arc::new(block));
         }
+
         let Some(block) = self.blocks.back_mut().map(Arc::make_mut) else { return };
         let size_before = block.size();
         put_field(&mut block.bytes, key);
@@ -147,6 +149,7 @@ impl RecentChanges {
         }
         block.changes.push((revision, block.bytes.len()));
         self.bytes += block.size() - size_before;
+
         while self.bytes > BYTES_MAX
             && self.blocks.len() > 1
             && let Some(block) = self.blocks.pop_front()

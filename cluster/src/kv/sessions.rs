@@ -134,6 +134,7 @@ impl Sessions {
         if let Some(replaced) = session.answers.insert(sequence, answer) {
             session.bytes -= value_bytes(&replaced);
         }
+
         // A client cannot acknowledge the command that it is sending, because it has no answer yet.
         let acknowledged = acknowledged.min(sequence.saturating_sub(1));
         if acknowledged > session.floor {
@@ -142,11 +143,13 @@ impl Sessions {
             }
             session.floor = acknowledged;
         }
+
         while session.answers.len() > ANSWERS_MAX
             || (session.bytes > SESSION_BYTES_MAX && session.answers.len() > 1)
         {
             session.drop_lowest();
         }
+
         self.bytes = self.bytes + session.bytes - bytes_before;
         while self.bytes > TOTAL_BYTES_MAX {
             self.evict();
@@ -196,9 +199,11 @@ mod tests {
         for index in 1..=SESSIONS_MAX as u64 {
             sessions.open(index);
         }
+
         let next = SESSIONS_MAX as u64 + 1;
         assert_eq!(sessions.look_up(next, 1, 1), Lookup::New);
         sessions.open(next + 1);
+
         assert_eq!(sessions.open_count(), SESSIONS_MAX);
         assert_eq!(sessions.evicted_count(), 1);
         assert_eq!(sessions.look_up(next + 2, 1, 1), Lookup::New);

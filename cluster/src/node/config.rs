@@ -179,6 +179,7 @@ impl Config {
         } else {
             return Ok(());
         };
+
         Err(NodeError::Config(problem))
     }
 }

@@ -54,12 +54,14 @@ impl DataDirectory {
         }
         log_recovery(snapshot.as_ref(), &contents, &report);
         let recovered = recovered(&**disk, snapshot, contents)?;
+
         // The mark records that a directory without stored founders has had peers.
         let must_mark = founders::needs_mark(config, &**disk, &stored_founders, &recovered)?;
         let stored_founders = if must_mark { Stored::Marked } else { stored_founders };
         let heard_members = identity::heard(&**disk)?;
         let founders =
             founders::decide(config, &**disk, &stored_founders, &recovered, &heard_members)?;
+
         let journal = Journal::read(disk, config.id)?;
         let content = Content::of(store.as_ref(), &recovered.log, &journal);
         let has_shards = options.shards > 0;
@@ -73,9 +75,11 @@ impl DataDirectory {
                 "cut a torn tail off {file} at offset {offset} ({bytes} bytes): never acknowledged"
             );
         }
+
         if must_mark {
             founders::mark(&**disk)?;
         }
+
         let identities = Identities::open(Arc::clone(disk))?;
         founders::store_if_new(config, &**disk, &stored_founders, &recovered, &founders)?;
         let shards = if has_shards { Some(Storage::open(config, journal)?) } else { None };
@@ -151,10 +155,12 @@ mod tests {
             let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, bugs);
             DataDirectory::open(&config, &Options::default(), &disk, &files).map(drop)
         };
+
         let bugs = Bugs::NONE.with_layer(LayerBug::TornTailIsDamage);
         start(bugs).unwrap();
         disk.open("wal-00000001").unwrap().write(SEGMENT_HEADER_SIZE as u64, &[17]).unwrap();
         assert!(matches!(start(bugs), Err(NodeError::Wal(WalError::Damaged { .. }))));
+        // A start without the bug cuts the tail off, so the next start with the bug succeeds too.
         start(Bugs::NONE).unwrap();
         start(bugs).unwrap();
     }

@@ -206,21 +206,25 @@ pub async fn serve_with(
     options.validate()?;
     let config = data_directory::settle_settings(config, &*disk)?;
     let (listening, monitoring, metrics) = listeners.complete(&options).await?;
+
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
     let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
     let DataDirectory { identities, founders, wal, recovered, store, shards } =
         DataDirectory::open(&config, &options, &disk, &files)?;
     let (map_link, shards) = shards.map(|files| Shards::new(&options, files)).unzip();
+
     let admission = Admission::new(&config, &options, disk, identities, &founders);
     let own = Addresses { peer: listening.peer, client: listening.client };
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
     let (mut driver_handle, inputs, term) =
         DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone(), metrics);
+
     let first = first_configuration(&config, &founders, own.peer);
     let raft = Raft::new(raft_settings(&config, first), recovered);
     let frames = Transport::new(&config, admission.clone(), own, addresses.clone());
     let (relays, relay_queue) = RelayDriver::new(&config, &options, frames);
+
     let driver = Driver {
         role: raft.role(),
         durable: 0,
@@ -252,6 +256,7 @@ pub async fn serve_with(
         shards: map_link,
         relays,
     };
+
     let mut queues = FrameQueues { relay: Some(relay_queue), shards: None };
     let mut tasks = JoinSet::new();
     if let Some(shards) = shards {
@@ -260,10 +265,12 @@ pub async fn serve_with(
         let transport = Transport::new(&config, admission.clone(), own, addresses.clone());
         tasks.spawn(shards.run(config.clone(), transport, driver_handle.requests.clone()));
     }
+
     let forwarder = Forwarder::new(&config, addresses, admission);
     let _monitoring = server::monitoring::serve(&config, &driver_handle, &forwarder, monitoring);
     tasks.spawn(server::serve_peers(driver_handle.clone(), queues, listeners.peer));
     tasks.spawn(server::serve_clients(driver_handle, forwarder, listeners.client));
+
     ready(&listening)?;
     run_beside(driver.run(inputs, stop), tasks).await
 }

@@ -47,10 +47,12 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     if config.parent_death_signal {
         prctl::set_pdeathsig(Signal::SIGKILL).map_err(io::Error::from)?;
     }
+
     // With SIGXFSZ ignored, exceeding the file size limit makes the write fail instead of killing
     // the process.
     // SAFETY: the signal is only ignored. No handler is installed that could run at an unsafe time.
     unsafe { set_handler(Signal::SIGXFSZ, SigHandler::SigIgn) }.map_err(io::Error::from)?;
+
     let directory = Arc::new(Directory::open(&config.data)?);
     let disk = Arc::clone(&directory) as Arc<dyn Disk>;
     let was_ready = Cell::new(false);
@@ -62,11 +64,13 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
             peer: listeners.peer.local_addr()?,
             client: listeners.client.local_addr()?,
         };
+
         info!("node {} in {}", config.id, config.data.display());
         info!("listening for nodes on {}, for clients on {}", addresses.peer, addresses.client);
         for bug in config.bugs.names() {
             info!("deliberate bug switched on: {bug}");
         }
+
         let ready_fd = config.ready_fd;
         let ready = |listening: &Listening| {
             was_ready.set(true);
@@ -82,6 +86,7 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
         };
         serve_with(config, options, disk, listeners, ready, stop).await
     });
+
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     if !was_ready.get() {
         // A failed start leaves no new lock file or empty directory behind.

@@ -56,6 +56,7 @@ impl Remains {
             Stored::Founders(ids) => ids,
             _ => founders::NodeIds::new(),
         };
+
         let (snapshot, store) =
             SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE).read_newest()?.unzip();
         let (_, contents, _) = wal::scan(&*disk, id)?;
@@ -63,8 +64,10 @@ impl Remains {
             data_directory::recovered(&*disk, snapshot, contents)?;
         let has_shards =
             Content::of(store.as_ref(), &log, &Journal::read(&disk, id)?) == Content::Shards;
+
         let configuration = Arc::new(Configuration::of(voters));
         let snapshot = snapshot.unwrap_or(Snapshot { last: Position::default(), configuration });
+
         // Keep the entries after the snapshot. Counting from `base`, the index of the snapshot's last
         // position is the number of entries that it covers.
         let mut positions = std::iter::once(base).chain(log.iter().map(Entry::position));

@@ -141,8 +141,10 @@ mod tests {
         let append =
             proto::Append { entries: (1..=900).map(entry).collect(), ..Default::default() };
         let envelope = Envelope { body: Some(Body::Append(append)), ..Default::default() };
+
         let bytes = encode_envelope(&envelope);
         assert!(bytes.len() < 2 * COMMAND_BYTES, "{}", bytes.len());
+
         let Some(Tapped::Envelope(Envelope { body: Some(Body::Append(kept)), .. })) =
             decode(&bytes)
         else {

@@ -54,6 +54,7 @@ impl Node {
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, address) = std::sync::mpsc::channel();
         let disk = Arc::new(disk.clone());
+
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -72,6 +73,7 @@ impl Node {
                 serve(config, disk, listeners, announce, async { drop(stopped.await) }).await
             })
         });
+
         let Ok((address, peer)) = address.recv_timeout(Duration::from_secs(60)) else {
             panic!("the node does not start: {:?}", thread.join().unwrap());
         };
@@ -157,15 +159,22 @@ async fn a_unary_call_has_the_same_status_with_and_without_tonic() {
     simulate_time!();
     let node = Node::start(&MemoryDisk::new());
     let cases: [(&[&[u8]], Code); 8] = [
+        // A message in one piece, the same in several pieces, and an empty message.
         (&[&[0, 0, 0, 0, 2, 8, 1]], Code::Ok),
         (&[&[0, 0], &[0, 0, 2, 8], &[], &[1]], Code::Ok),
         (&[&[0, 0, 0, 0, 0]], Code::Ok),
+        // No message at all.
         (&[], Code::Internal),
+        // The body is shorter than its stated length.
         (&[&[0, 0, 0, 0, 3, 8, 1]], Code::Internal),
+        // The flag says that the message is compressed.
         (&[&[1, 0, 0, 0, 2, 8, 1]], Code::Internal),
+        // The message ends after the tag of a field.
         (&[&[0, 0, 0, 0, 1, 8]], Code::Internal),
+        // The stated length is above the limit.
         (&[&[0, 1, 0, 0, 1]], Code::OutOfRange),
     ];
+
     // The second header sends a call through tonic.
     for header in [("te", "trailers"), ("grpc-encoding", "identity")] {
         for (pieces, code) in cases {
@@ -173,6 +182,7 @@ async fn a_unary_call_has_the_same_status_with_and_without_tonic() {
             assert_eq!(status_of_call(&node, header, body).await, code, "{header:?} {pieces:?}");
         }
     }
+
     let endless = tokio_stream::pending();
     assert_eq!(status_of_call(&node, ("grpc-timeout", "50m"), endless).await, Code::Cancelled);
     node.stop().unwrap();
@@ -187,6 +197,7 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
     if ignore_syncs {
         disk.ignore_syncs(true);
     }
+
     let mut acknowledged = Vec::new();
     for incarnation in 0..4 {
         let node = start(&disk);
@@ -201,6 +212,7 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
         node.stop().unwrap();
         disk.restore(image);
     }
+
     let node = start(&disk);
     let mut client = node.client().await;
     let mut lost = 0;
@@ -211,6 +223,7 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
         };
         lost += usize::from(result.value.as_deref() != Some(key.as_bytes()));
     }
+
     node.stop().unwrap();
     lost
 }
@@ -237,20 +250,24 @@ async fn a_snapshot_on_demand_covers_what_is_applied_and_survives() {
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
     let mut client = node.client().await;
     retry_until_leader(&mut client, write("a")).await;
+
     let take = |mut admin: AdminClient<Channel>| async move {
         admin.take_snapshot(TakeSnapshotRequest {}).await.unwrap().into_inner()
     };
     let first = take(admin.clone()).await;
     assert!(first.error.is_none() && first.index > 0, "{first:?}");
     assert_eq!(take(admin.clone()).await.index, first.index, "there is nothing to add");
+
     retry_until_leader(&mut client, write("b")).await;
     // Two concurrent snapshot requests are both answered.
     let (second, third) = tokio::join!(take(admin.clone()), take(admin.clone()));
     assert_eq!((second.error, third.error), (None, None));
     assert!(second.index > first.index && third.index >= second.index);
+
     let status = admin.status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.snapshot.unwrap().index, third.index);
     assert_eq!((status.truncations, status.configured), (0, 0));
+
     node.stop().unwrap();
     let node = Node::start(&disk);
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
@@ -265,6 +282,7 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
     let disk = MemoryDisk::new();
     let node = Node::start_with(&disk, Duration::from_millis(20), 2);
     let mut client = node.client().await;
+
     let written = || {
         let names = disk.names().unwrap().into_iter();
         names.filter(|name| name.starts_with("snapshot-")).max()
@@ -276,9 +294,11 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
         retry_until_leader(&mut client, write("a")).await;
     }
     node.stop().unwrap();
+
     let name = &written().expect("a snapshot every two entries");
     let mut bytes = disk.read(name).unwrap();
     bytes[40] ^= 1;
+
     let refused = || {
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -293,9 +313,11 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
     };
     let is_damage =
         |error: NodeError| (error.exit_code() == 65).then(|| error.to_string()).unwrap();
+
     disk.put(name, bytes);
     let thread = std::thread::scope(|scope| scope.spawn(refused).join().unwrap());
     assert!(is_damage(thread.unwrap_err()).contains("is damaged"));
+
     disk.remove(name).unwrap();
     let thread = std::thread::scope(|scope| scope.spawn(refused).join().unwrap());
     assert!(is_damage(thread.unwrap_err()).contains("the log begins after entry"));
@@ -314,11 +336,13 @@ async fn a_node_whose_log_fails_says_unknown_and_ends() {
     let node = Node::start(&disk);
     let mut client = node.client().await;
     retry_until_leader(&mut client, write("before")).await;
+
     disk.fail_syncs();
     let response = execute(&mut client, write("after")).await;
     let Some(response::Outcome::Error(error)) = response.outcome else { panic!("{response:?}") };
     assert_eq!(error.code(), ErrorCode::UnknownOutcome);
     assert_eq!(error.reason(), Reason::StorageFailed);
+
     let error = node.thread.join().unwrap().unwrap_err();
     assert!(matches!(error, NodeError::Storage(_)), "{error}");
     assert_eq!(error.exit_code(), 74);
@@ -333,6 +357,7 @@ async fn a_write_beyond_the_bound_is_refused_at_once_and_definitely() {
     let node = Node::start_with(&disk, Duration::from_secs(1), 0);
     let mut client = node.client().await;
     retry_until_leader(&mut client, write("k")).await;
+
     disk.stall(true);
     let mut calls = JoinSet::new();
     let clients = [node.client().await, node.client().await, node.client().await, client];
@@ -340,6 +365,7 @@ async fn a_write_beyond_the_bound_is_refused_at_once_and_definitely() {
         let mut client = clients[number % clients.len()].clone();
         calls.spawn(async move { execute(&mut client, write("k")).await });
     }
+
     let mut refused = 0;
     while let Some(response) = calls.join_next().await {
         let response = response.unwrap();
@@ -360,6 +386,7 @@ async fn a_write_beyond_the_bound_is_refused_at_once_and_definitely() {
             disk.stall(false);
         }
     }
+
     assert!(refused >= 1000, "{refused} refused");
     node.stop().unwrap();
 }
@@ -387,6 +414,7 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
     let mut client = node.client().await;
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
     retry_until_leader(&mut client, write("k")).await;
+
     disk.fill();
     let mut refused = None;
     let mut written = 0;
@@ -401,13 +429,16 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
         // Let the thread run that prepares the next segment.
         sleep(Duration::from_millis(10)).await;
     }
+
     let error = refused.unwrap();
     assert_eq!((error.code(), error.reason()), (ErrorCode::DefinitelyNotApplied, Reason::DiskFull));
+
     let mut status = async || admin.status(StatusRequest {}).await.unwrap().into_inner();
     let before = status().await;
     assert!(before.disk_full && before.role() == Role::Leader, "{before:?}");
     let value = execute(&mut client, read("k")).await;
     assert!(matches!(value.outcome, Some(response::Outcome::Read(_))), "{value:?}");
+
     let session = client.open_session(OpenSessionRequest::default()).await.unwrap().into_inner();
     let Some(open_session_response::Outcome::Error(error)) = session.outcome else {
         panic!("{session:?}")
@@ -436,11 +467,13 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
     for number in 0..6 {
         retry_until_leader(&mut client, write(&number.to_string())).await;
     }
+
     let snapshots = || {
         let names = disk.names().unwrap().into_iter();
         names.filter(|name| name.starts_with("snapshot")).collect::<Vec<_>>()
     };
     assert_eq!(snapshots(), [""; 0]);
+
     disk.fill();
     // Although the disk is full, the current log segment still has space for this many entries.
     for number in 0..14 {
@@ -449,6 +482,7 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
     }
     sleep(Duration::from_millis(100)).await;
     assert_eq!(snapshots(), [""; 0], "nothing is left of it");
+
     disk.limit(None);
     sleep(Duration::from_secs(5)).await;
     assert_eq!(snapshots().len(), 1);
@@ -466,6 +500,7 @@ async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -
             near.set_nodelay(true).and(far.set_nodelay(true)).unwrap();
             let (mut from, mut back) = near.into_split();
             let (mut answers, mut to) = far.into_split();
+
             let most = Arc::clone(&most);
             let passed = Arc::clone(&passed);
             tokio::spawn(async move {
@@ -483,6 +518,7 @@ async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -
             });
         }
     });
+
     address
 }
 
@@ -510,6 +546,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let most = Arc::new(AtomicU64::new(size / 4 * 3));
     let passed = Arc::new(AtomicU64::new(0));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
+
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
     let founders = Some([1].into());
     let identities = [].into();
@@ -523,13 +560,16 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
         stage,
         has_shards: None,
     };
+
     let foreign = greeting::Greeting { cluster: 2, ..greeting.clone() };
     let refused = transfer(node.peer, &foreign, offer, files.clone(), limiter.clone(), 256 << 10);
     assert!(refused.await.unwrap_err().contains("of cluster 2"));
+
     let send = || transfer(address, &greeting, offer, files.clone(), limiter.clone(), 256 << 10);
     send().await.unwrap_err();
     let first = passed.load(Relaxed);
     assert!(first >= size / 4 * 3, "{first} of {size} bytes");
+
     most.store(u64::MAX, Relaxed);
     let mut attempts = 0;
     while let Err(error) = send().await {
@@ -540,6 +580,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     }
     let all = passed.load(Relaxed);
     assert!(all > size && all < size + size / 2, "{all} bytes for a snapshot of {size}");
+
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
     let status = admin.status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!((status.keys, status.applied), (4000, 4000));

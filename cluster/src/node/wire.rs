@@ -48,6 +48,7 @@ pub(crate) fn encode(cluster: u64, message: Message) -> Envelope {
         }
         Body::TimeoutNow => envelope::Body::TimeoutNow(proto::TimeoutNow {}),
     };
+
     Envelope { cluster, from, to, term, identity: 0, body: Some(body) }
 }
 
@@ -85,6 +86,7 @@ pub(crate) fn decode(envelope: Envelope, cluster: u64, id: NodeId) -> Result<Rec
     if identity == 0 {
         return Err(format!("a message of node {from} has no identity"));
     }
+
     let kind = match &body {
         Some(envelope::Body::Hello(_)) => Some(NoticeKind::Hello),
         Some(envelope::Body::Stranger(m)) => Some(NoticeKind::Stranger { identity: m.identity }),
@@ -94,6 +96,7 @@ pub(crate) fn decode(envelope: Envelope, cluster: u64, id: NodeId) -> Result<Rec
     if let Some(kind) = kind {
         return Ok(Received::Notice(from, kind));
     }
+
     let body = body.and_then(decode_body).ok_or("a message is empty or of an unknown kind")?;
     Ok(Received::Message(Message { from, to, term, body }))
 }
@@ -201,6 +204,7 @@ mod tests {
         };
         let members = Payload::Configuration(Arc::new(members));
         let members = Entry { term: 4, index: 12, payload: members };
+
         let bodies = [
             Body::PreVote { term: 10, last },
             Body::PreVoteAnswer { term: 10, granted: true },
@@ -215,11 +219,13 @@ mod tests {
             Body::Heartbeat { commit: 7, round: 5 },
             Body::HeartbeatAnswer { round: 5 },
         ];
+
         for body in bodies {
             let envelope = Envelope { identity: 5, ..encode(7, message(body.clone())) };
             let envelope = Envelope::decode(envelope.encode_to_vec().as_slice()).unwrap();
             assert_eq!(decode(envelope, 7, 1), Ok(Received::Message(message(body))));
         }
+
         for kind in [
             NoticeKind::Hello,
             NoticeKind::Stranger { identity: 9 },

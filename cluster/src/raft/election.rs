@@ -106,10 +106,12 @@ impl Raft {
         {
             return self.count_vote(from, granted, effects);
         }
+
         let RoleState::PreCandidate(votes) = &mut self.role_state else { return };
         if term != self.hard_state.term + 1 {
             return;
         }
+
         votes.insert(from, granted);
         match self.membership.quorum.tally(votes) {
             VoteResult::Won => self.campaign(/* forced */ false, effects),
@@ -180,10 +182,12 @@ impl Raft {
         let peers: Vec<NodeId> =
             self.configuration().members().into_iter().filter(|id| *id != self.config.id).collect();
         let followers = peers.iter().map(|peer| (*peer, FollowerProgress::new(last + 1))).collect();
+
         self.leader = Some(self.config.id);
         self.durable_at_last_heartbeat = (None, 0);
         // If this node was handing over its leadership, that transfer has failed.
         self.end_transfer(/* moved */ false, effects);
+
         let uncommitted = self.log.between(self.commit, last);
         self.role_state = RoleState::Leader(Box::new(Leadership {
             followers,
@@ -194,8 +198,10 @@ impl Raft {
             transfer: None,
             change: None,
         }));
+
         effects.push(Effect::SetTimer(Timer::Election));
         effects.push(Effect::SetTimer(Timer::Heartbeat));
+
         self.append_own(Payload::Noop);
         for peer in peers {
             self.replicate(peer, effects);

@@ -173,6 +173,7 @@ mod tests {
         gate.write_entry(entry(1));
         gate.finish(1, &mut Vec::new());
         assert!(gate.has_outstanding_writes(), "nothing was written since, but 1 is owed");
+
         gate.hold(DeferredAction::CountOwnVote);
         assert_eq!((gate.durable(), gate.durable_if_outstanding()), (0, Some(0)));
         assert_eq!(gate.confirm_durable(1), [DeferredAction::CountOwnVote]);
@@ -185,9 +186,11 @@ mod tests {
         let mut effects = Vec::new();
         (1..=3).for_each(|index| gate.write_entry(entry(index)));
         gate.finish(3, &mut effects);
+
         gate.write_truncation(2);
         (2..=5).for_each(|index| gate.write_entry(entry(index)));
         gate.finish(5, &mut effects);
+
         gate.confirm_durable(1);
         assert_eq!(gate.durable(), 1, "2 and 3 on the disk are the old ones");
         gate.confirm_durable(2);
@@ -199,10 +202,12 @@ mod tests {
         let mut gate = DurabilityGate::new(2);
         (3..=9).for_each(|index| gate.write_entry(entry(index)));
         gate.finish(9, &mut Vec::new());
+
         let configuration = std::sync::Arc::default();
         gate.write_reset(Snapshot { last: Position { term: 2, index: 7 }, configuration });
         gate.finish(7, &mut Vec::new());
         assert_eq!(gate.durable(), 0);
+
         gate.confirm_durable(1);
         assert_eq!(gate.durable(), 0, "3 to 9 on the disk are the old ones");
         gate.confirm_durable(2);
@@ -218,6 +223,7 @@ mod tests {
         }
         gate.confirm_durable(2);
         gate.hold(DeferredAction::CountOwnVote);
+
         let mut rebased = gate.clone();
         assert_eq!(
             (rebased.renumber(), rebased.durable_if_outstanding(), rebased.renumber()),
@@ -225,6 +231,7 @@ mod tests {
         );
         assert_eq!(rebased.confirm_durable(1), gate.confirm_durable(3), "the promise is kept");
         assert_eq!((rebased.durable(), gate.durable()), (3, 3));
+
         let batch = |gate: &mut DurabilityGate| {
             let mut effects = Vec::new();
             gate.write_entry(entry(4));

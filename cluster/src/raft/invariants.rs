@@ -18,11 +18,13 @@ impl Raft {
         let require = |holds: bool, invariant: &str| {
             if holds { Ok(()) } else { Err(format!("n{}: {invariant}", self.config.id)) }
         };
+
         require(now.term >= before.term, "terms only grow")?;
         require(
             now.term > before.term || before.vote.is_none() || now.vote == before.vote,
             "a vote is for a whole term",
         )?;
+
         require(last.term <= now.term, "no entry is of a later term than the node")?;
         require(self.gate.durable() <= last.index, "what is durable is part of the log")?;
         require(self.commit <= last.index, "what is committed is part of the log")?;
@@ -33,6 +35,7 @@ impl Raft {
             self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index) >= base,
             "a snapshot covers what is forgotten",
         )?;
+
         match &self.role_state {
             RoleState::Follower => {
                 require(self.leader != Some(self.config.id), "no one follows itself")

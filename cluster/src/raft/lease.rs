@@ -170,6 +170,7 @@ mod tests {
                 );
             }
         }
+
         assert_eq!(Lease { election_us: 300_000, drift_ppm: 50_000 }.length(), 271_428);
         assert_eq!(Lease { election_us: u64::MAX, drift_ppm: u64::MAX }.length(), 0);
     }

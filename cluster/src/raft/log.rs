@@ -189,6 +189,7 @@ mod tests {
         assert_eq!(indexes(log.between(0, 9)), [1, 2, 3]);
         assert_eq!(indexes(log.between(2, 3)), [3]);
         assert!(log.between(5, 9).is_empty() && log.between(3, 1).is_empty());
+
         log.truncate_from(2);
         assert_eq!(indexes(log.between(0, 9)), [1]);
         log.truncate_from(7);
@@ -203,6 +204,7 @@ mod tests {
             append_bytes,
             ..Limits::default()
         };
+
         assert_eq!(log.entries_for_append(3, &limits(2, 1000)).len(), 2);
         assert_eq!(log.entries_for_append(3, &limits(100, 35)).len(), 3);
         assert_eq!(log.entries_for_append(3, &limits(100, 1)).len(), 1);
@@ -226,11 +228,13 @@ mod tests {
         let forgotten = log.discard_up_to(3);
         assert_eq!(forgotten.iter().map(|entry| entry.index).collect::<Vec<_>>(), [1, 2, 3]);
         assert!(log.discard_up_to(2).is_empty(), "it is forgotten already");
+
         assert_eq!(log.base(), Position { term: 4, index: 3 });
         assert_eq!([2, 3, 4, 6].map(|index| log.term_at(index)), [None, Some(4), Some(4), None]);
         assert_eq!([3, 4, 5].map(|index| log.first_of_term_at(index)), [3, 4, 5]);
         assert_eq!(log.last_not_after(4, 9), 4);
         assert_eq!(log.last_not_after(4, 2), 2, "nothing is known of what is before the base");
+
         log.truncate_from(4);
         assert_eq!(log.last(), log.base());
     }

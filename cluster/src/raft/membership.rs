@@ -160,12 +160,14 @@ impl Raft {
         if leadership.transfer.is_some() {
             return Err(Rejection::Transferring);
         }
+
         let (configured_at, current) = self.membership.newest();
         // A leader must first commit an entry of its own term.
         let may_change = effects.rules.may_change_members(self.commit, leadership.first_of_term);
         if configured_at > self.commit || current.is_joint() || !may_change {
             return Err(Rejection::ChangePending);
         }
+
         let next = current.with_change(change).map_err(Rejection::Invalid)?;
         // Each new voter must have acknowledged entries, and be close to the end of the log.
         let caught_up_index =
@@ -178,6 +180,7 @@ impl Raft {
         if next.voters.difference(&current.voters).any(is_behind) {
             return Err(Rejection::NotCaughtUp);
         }
+
         Ok(effects.rules.transitional_configuration(next))
     }
 
@@ -224,6 +227,7 @@ impl Raft {
         if configured_at > commit {
             return;
         }
+
         if current.is_joint() {
             // The final configuration follows the joint one, unless a deliberate bug prevents that.
             let began_here = leadership.change.is_some();
@@ -234,13 +238,16 @@ impl Raft {
             self.replicate_to_all(effects);
             return;
         }
+
         if let Some((tag, _)) = leadership.change.take() {
             effects.push(Effect::ChangeDone { tag });
         }
+
         // A last heartbeat carries the commit index to the removed nodes.
         if leadership.followers.keys().any(|peer| !current.contains(*peer)) {
             self.send_heartbeats(effects);
         }
+
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         leadership.followers.retain(|peer, _| current.contains(*peer));
         if !current.voters.contains(&id) {

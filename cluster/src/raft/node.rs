@@ -75,6 +75,7 @@ impl Raft {
         let Recovered { hard_state, snapshot, base, log } = recovered;
         let covered = snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         assert!(base.index <= covered.index, "n{}: {base} is not in the snapshot", config.id);
+
         let membership = Membership::recovered(&config, snapshot.as_ref(), &log, rules);
         let log = Log::recovered(base, log);
         let mut raft = Raft {
@@ -94,6 +95,7 @@ impl Raft {
             handed_over: None,
             role_state: RoleState::Follower,
         };
+
         if let Some(snapshot) = snapshot {
             raft.recover(snapshot, rules);
         }
@@ -164,6 +166,7 @@ impl Raft {
     fn process(&mut self, event: Event, effects: &mut Effects<'_>) {
         let role_before = self.role_effect();
         let hard_state_before = self.hard_state;
+
         match event {
             Event::Timeout(Timer::Contact) => self.has_contact = false,
             Event::Timeout(Timer::Election) => self.election_timeout(effects),
@@ -187,11 +190,13 @@ impl Raft {
                 self.snapshot_sent(to, index, arrived, effects);
             }
         }
+
         self.gate.finish(self.log.last().index, effects);
         let role_after = self.role_effect();
         if role_after != role_before {
             effects.push(role_after);
         }
+
         if cfg!(debug_assertions)
             && let Err(broken) = self.check(hard_state_before)
         {
@@ -225,16 +230,19 @@ impl Raft {
     /// Applies the rules about terms to a message (§5.1), then passes it to its handler.
     fn receive(&mut self, message: Message, effects: &mut Effects<'_>) {
         let Message { from, to, term, body } = message;
+
         // Messages are accepted from any sender. The sender may be a leader or candidate under a
         // configuration that this node has not received yet (§6). The configuration only determines
         // whose votes count and which nodes campaign.
         if to != self.config.id || from == to {
             return;
         }
+
         // A pre-vote never changes the receiver's state, whatever its term.
         if let Body::PreVote { term, last } = body {
             return self.answer_pre_vote(from, term, last, effects);
         }
+
         // A node that hears from a leader ignores candidates of later terms. With leases, it also
         // ignores those of its current term, because it may have confirmed a lease in an earlier term.
         let may_ignore_term =
@@ -243,19 +251,23 @@ impl Raft {
         if may_ignore_term && is_unforced_vote_request && self.ignores_election_by(from, effects) {
             return;
         }
+
         if term > self.hard_state.term {
             let is_from_leader = matches!(body, Body::Append { .. } | Body::Heartbeat { .. });
             self.become_follower(term, is_from_leader.then_some(from), effects);
         }
+
         // Count pre-vote answers before the check for old terms, because the sender may grant a
         // pre-vote while its own term is lower.
         if let Body::PreVoteAnswer { term, granted } = body {
             return self.count_pre_vote(from, term, granted, effects);
         }
+
         let is_old = term < self.hard_state.term;
         if is_old && !effects.rules.accepts_stale_message(&body, self.role()) {
             return self.reject_stale_request(from, body, effects);
         }
+
         match body {
             Body::PreVote { .. } | Body::PreVoteAnswer { .. } => {}
             Body::Vote { last, .. } => self.answer_vote(from, last, effects),
@@ -300,6 +312,7 @@ impl Raft {
             // a new term.
             self.has_contact &= self.keeps_leases();
         }
+
         self.leader = leader;
         match std::mem::replace(&mut self.role_state, RoleState::Follower) {
             RoleState::Leader(leadership) => {

@@ -236,6 +236,7 @@ mod tests {
         assert!(progress.can_send(9, &limits) && !progress.can_send(4, &limits));
         progress.sent(6);
         assert!(!progress.can_send(9, &limits), "one probe at a time");
+
         progress.accepted(6);
         progress.sent(7);
         progress.sent(8);
@@ -249,13 +250,16 @@ mod tests {
     fn an_old_refusal_changes_nothing() {
         let mut progress = FollowerProgress::new(5);
         assert!(progress.is_current_rejection(4) && !progress.is_current_rejection(3));
+
         progress.accepted(6);
         progress.sent(9);
+        // Index 6 is known to match, and nothing after 9 was sent.
         assert!(
             !progress.is_current_rejection(6)
                 && progress.is_current_rejection(8)
                 && !progress.is_current_rejection(12)
         );
+
         progress.probe_after(2);
         assert_eq!(progress.next, 7, "never before what is known to match");
         assert!(
@@ -272,6 +276,7 @@ mod tests {
         progress.accepted(6);
         progress.heartbeat_answered();
         assert!(!progress.can_send(40, &limits) && progress.awaited_snapshot() == Some(30));
+
         progress.snapshot_failed();
         assert!(
             !progress.can_send(40, &limits) && progress.awaited_snapshot().is_none(),
@@ -279,6 +284,7 @@ mod tests {
         );
         progress.heartbeat_answered();
         assert!(progress.can_send(40, &limits), "once it was heard of");
+
         progress.await_snapshot(30);
         progress.accepted(33);
         assert!(progress.can_send(40, &limits));
@@ -290,9 +296,11 @@ mod tests {
         let mut progress = FollowerProgress::new(1);
         progress.accepted(0);
         progress.sent(3);
+
         progress.count_heartbeat();
         progress.heartbeat_answered();
         assert_eq!(progress.next, 4, "one beat proves nothing");
+
         progress.count_heartbeat();
         assert_eq!(progress.next, 4);
         progress.heartbeat_answered();

@@ -135,9 +135,11 @@ impl Configuration {
             }
             Change::Voters(voters) => next.voters.clone_from(voters),
         }
+
         if next.voters.is_empty() {
             return Err("the last voter cannot leave");
         }
+
         next.learners.retain(|id| !next.voters.contains(id));
         next.outgoing.clone_from(&self.voters);
         Ok(next)
@@ -306,15 +308,19 @@ mod tests {
         let three = Configuration::of(1..=3);
         let with = three.with_change(&Change::AddLearner { id: 4, address: "a:4".into() }).unwrap();
         assert!(!with.is_joint() && with.contains(4) && !with.is_voter(4));
+
         let joint = with.with_change(&Change::Promote { id: 4 }).unwrap();
         assert!(joint.is_joint() && joint.outgoing == three.voters && joint.learners.is_empty());
         assert_eq!(joint.final_configuration().voters, (1..=4).collect());
+
         let swapped = with.with_change(&Change::Voters([1, 2, 4].into())).unwrap();
         assert_eq!(
             (swapped.members().len(), swapped.final_configuration().members().len()),
             (4, 3)
         );
+
         assert_eq!(with.with_change(&Change::Remove { id: 4 }).unwrap(), three);
+
         for nonsense in [
             Change::AddLearner { id: 0, address: "".into() },
             Change::AddLearner { id: 3, address: "".into() },

@@ -78,6 +78,7 @@ impl Raft {
             effects.extend(tags.iter().map(|tag| Effect::ReadReady { tag: *tag, index }));
             return;
         }
+
         let commit = self.commit;
         let leader = self.leader;
         let RoleState::Leader(leadership) = &mut self.role_state else {
@@ -85,10 +86,12 @@ impl Raft {
             effects.extend(tags.iter().map(|tag| Effect::ReadFailed { tag: *tag, reason }));
             return;
         };
+
         let index = effects.rules.read_index(commit, leadership.first_of_term);
         let round = effects.rules.read_round(leadership.reads.started);
         let room = self.config.limits.reads_waiting.saturating_sub(leadership.reads.waiting.len());
         let (taken, refused) = tags.split_at(room.min(tags.len()));
+
         leadership.reads.waiting.extend(taken.iter().map(|tag| WaitingRead {
             tag: *tag,
             round,
@@ -96,6 +99,7 @@ impl Raft {
         }));
         let reason = Rejection::Overloaded;
         effects.extend(refused.iter().map(|tag| Effect::ReadFailed { tag: *tag, reason }));
+
         self.advance_reads(effects);
     }
 

@@ -29,16 +29,19 @@ impl Raft {
                 effects.push(Effect::Rejected { tag, reason: Rejection::Transferring });
                 continue;
             }
+
             // A command larger than the limit is accepted if no other bytes are uncommitted.
             let waiting = leadership.uncommitted_bytes;
             if waiting > 0 && waiting + command.len() > self.config.limits.uncommitted_bytes {
                 effects.push(Effect::Rejected { tag, reason: Rejection::Overloaded });
                 continue;
             }
+
             leadership.uncommitted_bytes += command.len();
             let Position { term, index } = self.append_own(Payload::Command(command));
             effects.push(Effect::Appended { tag, term, index });
         }
+
         for peer in self.peers() {
             self.replicate(peer, effects);
         }
@@ -106,10 +109,12 @@ impl Raft {
         let Some(follower) = leadership.followers.get_mut(&from) else { return };
         follower.answered = true;
         follower.rejected();
+
         // Ignore a stale rejection.
         if !effects.rules.retries_earlier(follower.is_current_rejection(base)) {
             return;
         }
+
         // The hint names the term of the follower's entry at `base`, and the first index of that
         // term. It has no term if the follower lacks that entry.
         let before_hint = hint.first.saturating_sub(1);
@@ -127,6 +132,7 @@ impl Raft {
                 }
             }
         };
+
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         let Some(follower) = leadership.followers.get_mut(&from) else { return };
         follower.probe_after(last_possible_match.min(base.saturating_sub(1)));
@@ -147,9 +153,11 @@ impl Raft {
             Some(follower) => follower.matched,
             None => 0,
         };
+
         let commit = self.commit;
         let term = self.hard_state.term;
         let is_committable = |index: Index| index > commit && self.log.term_at(index) == Some(term);
+
         // `rules` makes these two decisions, so that deliberate bugs can replace them.
         let index = effects.rules.held_by_quorum(quorum, &stored_index, &is_committable);
         if index > commit && effects.rules.may_commit(self.log.term_at(index), term) {
@@ -223,17 +231,20 @@ impl Raft {
         effects: &mut Effects<'_>,
     ) {
         self.heard_leader(from, effects);
+
         // Skip the entries that this node has already compacted away.
         let (base, entries) = self.after_our_base(base, entries);
         if !effects.rules.passes_consistency_check(self.log.term_at(base.index), base) {
             effects.push(self.send(from, self.append_rejection(base.index)));
             return;
         }
+
         let matched = base.index + entries.len() as Index;
         let change = effects.rules.log_change(&self.log, base, entries);
         if let Some(index) = change.truncate_from {
             self.truncate_from(index, effects);
         }
+
         for entry in change.entries {
             let keeps_term_order = entry.term >= self.log.last().term;
             effects.rules.check_invariant(
@@ -246,6 +257,7 @@ impl Raft {
                 self.configuration_appended(entry.index, configuration, effects);
             }
         }
+
         self.commit_up_to(commit.min(matched), effects);
         let answer = self.message(from, Body::AppendAccepted { matched });
         self.when_durable(DeferredAction::Send(answer), effects);

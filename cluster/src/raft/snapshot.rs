@@ -135,10 +135,12 @@ impl Raft {
             effects.push(self.send(from, self.append_rejection(last.index)));
             return;
         }
+
         if term > self.hard_state.term {
             self.become_follower(term, Some(from), effects);
         }
         self.heard_leader(from, effects);
+
         let matched = if effects.rules.is_old_snapshot(last.index, self.commit) {
             // Everything in the snapshot is already committed here.
             self.commit
@@ -150,6 +152,7 @@ impl Raft {
             self.restore(snapshot, effects);
             last.index
         };
+
         let answer = self.message(from, Body::AppendAccepted { matched });
         self.when_durable(DeferredAction::Send(answer), effects);
     }

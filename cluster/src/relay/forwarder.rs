@@ -53,9 +53,11 @@ impl Forwarder {
         if term < self.term {
             return own;
         }
+
         for entry in &entries {
             self.window.insert(entry);
         }
+
         for AppendHeader { to, base, count, commit } in appends {
             // Entries are missing if an earlier bundle was lost. The append is then lost too.
             let Some(entries) = self.window.after(base.index, count) else { continue };
@@ -65,6 +67,7 @@ impl Forwarder {
                 own.push(append);
                 continue;
             }
+
             outputs.push(Output::Send(to, Packet::Append(append)));
             // Implements the bug `relay-acks-for-others`: the relay forges the follower's answer.
             if self.acks_for_others {
@@ -73,6 +76,7 @@ impl Forwarder {
                 outputs.push(Output::Forged);
             }
         }
+
         self.window.trim();
         own
     }

@@ -231,6 +231,7 @@ impl Relays {
                 self.learner_reads.answered(request, index, &mut self.outputs);
             }
         }
+
         messages.into_iter().map(Event::Receive).collect()
     }
 

@@ -204,6 +204,7 @@ impl Group {
         let base = append.base.index;
         let is_repeated = base < follower.sent;
         follower.sent = base + append.count;
+
         // A repetition means a loss if the follower answers heartbeats. The core also repeats entries
         // after a rejection, but that shows that the route works.
         let is_lost = is_repeated && follower.has_answered_heartbeat;
@@ -211,16 +212,19 @@ impl Group {
         if is_repeated {
             follower.in_flight.clear();
         }
+
         if !is_lost {
             let has_relay_dropped_entries = self.relay.is_some() && self.window.has_passed(base);
             return follower.uses_relays(now) && !has_relay_dropped_entries;
         }
+
         let Some(RelayedAppend { relay, last, .. }) = oldest_in_flight else {
             // A direct append was lost, so the relays are not the cause.
             follower.lost_at = None;
             follower.direct_until = 0;
             return false;
         };
+
         // After its second loss, a follower gets direct appends for a while. A loss on the way to
         // a relay other than itself does not count, because it says nothing about this follower.
         let has_reached_relay =
@@ -233,6 +237,7 @@ impl Group {
                 follower.direct_until = now + DIRECT_TIMEOUTS * election_timeout;
             }
         }
+
         if self.relay == Some(relay) {
             self.send_bundle(outputs);
             self.relay = None;

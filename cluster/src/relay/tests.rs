@@ -105,6 +105,7 @@ impl Cluster {
         if self.now_ms.is_multiple_of(HEARTBEAT_MS) {
             self.step(1, Event::Timeout(Timer::Heartbeat));
         }
+
         for (id, arrival) in self.queue.remove(&self.now_ms).unwrap_or_default() {
             let events = match arrival {
                 Arrival::Direct(message) => {
@@ -116,6 +117,7 @@ impl Cluster {
             };
             events.into_iter().for_each(|event| self.step(id, event));
         }
+
         for id in 1..=self.nodes.len() as NodeId {
             let applied = self.raft(id).applied();
             for output in self.layer(id).flush(applied) {
@@ -188,6 +190,7 @@ fn the_leader_goes_around_its_only_relay_within_an_election_timeout() {
         ("deaf to its group", |from, to| (from == 1 || to != 2).then_some(1)),
         ("slow", |from, _| Some(if from == 2 { 85 } else { 1 })),
     ];
+
     for (fault, delay) in faults {
         for phase in [10, 50, 79] {
             let mut cluster = Cluster::new(9, 1);
@@ -215,9 +218,11 @@ fn a_dead_relay_is_replaced_by_another_and_not_by_direct_appends() {
 fn followers_that_no_relay_reaches_get_their_entries_directly_for_a_while() {
     let mut cluster = Cluster::new(9, 1);
     cluster.write(100);
+
     cluster.delay = |from, to| (from == 1 || to == 1).then_some(1);
     assert!(cluster.write(1000) < ELECTION_MS);
     assert!(cluster.write(500) < 20 && cluster.copies() >= 8);
+
     cluster.delay = |_, _| Some(1);
     cluster.idle(router::DIRECT_TIMEOUTS * ELECTION_MS);
     assert_eq!(cluster.copies(), 1);
@@ -240,12 +245,14 @@ fn a_slow_link_at_the_leader_does_not_end_the_relaying() {
 fn relaying_goes_on_after_the_whole_cluster_was_slow() {
     let mut cluster = Cluster::new(9, 1);
     cluster.write(100);
+
     for _ in 0..3 {
         cluster.delay = |from, _| Some(if from == 1 { 205 } else { 1 });
         cluster.write(300);
         cluster.delay = |_, _| Some(1);
         cluster.write(200);
     }
+
     cluster.write(300);
     assert!(cluster.chosen.len() > 2, "{:?}", cluster.chosen);
     assert_eq!(cluster.copies(), 1);
@@ -296,6 +303,7 @@ fn a_window_is_bounded_in_entries_and_bytes() {
     window.trim();
     assert!(window.has_passed(1) && window.after(1, 1).is_none());
     assert!(!window.has_passed(2) && window.after(2, most).is_some());
+
     let payload = Payload::Command(vec![0; 9 << 20].into());
     for index in [most + 3, most + 4] {
         window.insert(&Entry { payload: payload.clone(), ..entry(1, index) });
@@ -331,6 +339,7 @@ fn a_learner_refuses_a_read_that_no_quorum_confirms() {
     cluster.layer(4).read(vec![8], 2, Micros::MAX);
     cluster.idle(5);
     assert_eq!(std::mem::take(&mut cluster.reads), [refused(2)], "node 2 does not lead");
+
     cluster.delay = |from, to| (from + to == 5).then_some(1);
     cluster.layer(4).read(vec![8], 1, Micros::MAX);
     assert_eq!(cluster.layer(4).next_deadline(), Some((25 + ELECTION_MS) * 1000));
@@ -354,15 +363,19 @@ fn a_lagging_learner_refuses_reads_at_once_until_it_has_caught_up() {
     let reason = Rejection::NotLeader { leader: Some(1) };
     let refusal = |tag| Output::Read(Effect::ReadFailed { tag, reason });
     let request = |request| Output::Send(1, Packet::ReadIndexRequest { request });
+
     learner.read(vec![1], 1, 50);
     learner.set_clock(50);
     assert_eq!(learner.flush(0), [request(7), refusal(1)]);
+
     learner.read(vec![2], 1, Micros::MAX);
     assert_eq!(learner.flush(0), [request(8)], "one short deadline proves no lag");
     learner.set_clock(50 + ELECTION_MS * 1000);
     assert_eq!(learner.flush(0), [refusal(2)]);
+
     learner.read(vec![3], 1, 50);
     assert_eq!(learner.flush(0), [refusal(3), request(9)]);
+
     learner.receive(1, Packet::ReadIndexAnswer { request: 9, index: Some(3) });
     assert_eq!(learner.flush(3), []);
     learner.read(vec![4], 1, 50);
@@ -376,6 +389,7 @@ fn only_what_came_through_a_relay_is_acknowledged_through_it() {
         let body = Body::Append { base, entries: vec![entry(1, index)], commit: 0 };
         Message { from: 1, to: 3, term: 1, body }
     };
+
     let mut follower = layer(3, 0, Bugs::NONE);
     follower.observe(&append(5));
     follower.receive(2, Packet::Append(append(6)));

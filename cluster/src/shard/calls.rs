@@ -152,6 +152,7 @@ impl Calls {
             let fallback = guessed.or(shard.nodes.first()).copied();
             known_leader(shard.group).or(fallback)
         };
+
         for id in std::mem::take(&mut self.ready) {
             let Some(task) = self.tasks.get_mut(&id) else { continue };
             let (request, is_committing) = match &mut task.work {
@@ -169,8 +170,10 @@ impl Calls {
                     (request.clone(), coordinator.is_committing())
                 }
             };
+
             let Some(shard) = request.addressee(map) else { continue };
             let Some(to) = leader_of(shard) else { continue };
+
             // While a transaction waits for a lock, its prepared shards must not abort it.
             if let (PendingCall::Client { coordinator, .. }, Hindrance::Blocked(_)) =
                 (&task.work, task.hindrance)
@@ -181,12 +184,14 @@ impl Calls {
                     }
                 }
             }
+
             task.latest_attempt += 1;
             if is_committing {
                 // This attempt may commit the write, until a reply says otherwise.
                 task.doubts.insert(task.latest_attempt);
             }
             task.awaited = Some((shard.group, to));
+
             // The timeout doubles with each unanswered attempt, up to four election timeouts.
             let backoff = 1 << task.silences.min(2);
             task.due = context.after_elections(backoff);
@@ -194,6 +199,7 @@ impl Calls {
             if task.hindrance == Hindrance::NoMap {
                 task.hindrance = Hindrance::NoLeader(shard.group);
             }
+
             let call = CallId { boot: self.boot, task: id, number: task.latest_attempt };
             context.send(to, Letter::Call(shard.group, call, request));
         }
@@ -248,6 +254,7 @@ impl Calls {
         if call.boot != self.boot {
             return;
         }
+
         let Some(task) = self.tasks.get_mut(&call.task) else { return };
         let awaited = if call.number == task.latest_attempt { task.awaited } else { None };
         match reply {
@@ -255,6 +262,7 @@ impl Calls {
                 if let Some((group, _)) = awaited {
                     self.guesses.insert(group, Guess::Is(from));
                 }
+
                 task.awaited = None;
                 task.silences = 0;
                 task.redirections = 0;
@@ -275,6 +283,7 @@ impl Calls {
                     // The write may have committed and must not be repeated, so the task ends.
                     task.deadline = context.now;
                 }
+
                 // Only the refusal of the latest attempt causes a retry.
                 let Some((group, _)) = awaited else { return };
                 let (guess, hindrance) = Self::interpret_refusal(&refusal, from, group);
@@ -282,6 +291,7 @@ impl Calls {
                 task.awaited = None;
                 task.due = context.now;
                 task.hindrance = hindrance;
+
                 // The first redirections are followed at once, and everything else on the next tick.
                 task.redirections += 1;
                 if matches!(refusal, Refusal::NotLeader(Some(_)))
@@ -351,6 +361,7 @@ impl Calls {
                 }
             }
         }
+
         self.tasks.insert(call.task, task);
     }
 }

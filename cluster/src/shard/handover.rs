@@ -144,6 +144,7 @@ impl Machine {
                 _,
             ) => {}
         }
+
         Response::Done
     }
 
@@ -152,6 +153,7 @@ impl Machine {
         let Some(outgoing) = self.outgoing.as_mut().filter(|o| o.phase == Phase::Draining) else {
             return;
         };
+
         let moving = &outgoing.range;
         let mut lock_holders = Vec::new();
         for (id, prepared) in &self.prepared {
@@ -159,6 +161,7 @@ impl Machine {
                 lock_holders.push(*id);
             }
         }
+
         let has_locks = !lock_holders.is_empty();
         if bugs.apply(LayerBug::HandoverSkipsLocks, has_locks) {
             for id in &lock_holders {
@@ -170,6 +173,7 @@ impl Machine {
         if self.decisions.values().any(|decision| decision.at.is_in(moving)) {
             return;
         }
+
         // The group keeps the keys below the moving range, if there are any.
         let rest = self.range.take().filter(|own| own.start < moving.start);
         self.range = rest.map(|own| KeyRange { end: moving.start.clone(), ..own });
@@ -195,16 +199,19 @@ impl Machine {
             Cursor::Answers(from) => (None, *from),
             Cursor::Done => return Response::Done,
         };
+
         let misses_changes = bugs.apply(LayerBug::HandoverMissesChanges, !self.changed.is_empty());
         let changed_from = if misses_changes { None } else { changed_from };
         let changed = changed_from.into_iter().flat_map(|from| self.changed.range(from.clone()..));
         let changed = changed.map(|key| (Cursor::Changed(key.clone()), value_item(key)));
+
         let drops_sessions =
             bugs.apply(LayerBug::SplitDropsSessions, !self.sessions.answers.is_empty());
         let sessions = if drops_sessions { &Sessions::default() } else { &self.sessions };
         let answers = sessions.answers.range(answers_from..);
         let answers =
             answers.map(|(key, a)| (Cursor::Answers(*key), Fragment::Answer(*key, a.clone())));
+
         let opening = Opening {
             range: outgoing.range.clone(),
             revision: self.revision,

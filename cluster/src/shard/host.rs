@@ -114,6 +114,7 @@ impl Host {
             | Letter::Piece(group, _)
             | Letter::PieceTaken(group, ..) => group,
         };
+
         match (self.replicas.get_mut(&group), letter) {
             (Some(replica), Letter::Raft(_, message)) => replica.receive(message, context),
             (Some(replica), Letter::Call(_, id, request)) => {
@@ -129,6 +130,7 @@ impl Host {
             }
             _ => {}
         }
+
         // The next flush visits the touched replicas.
         self.touched.insert(group);
     }
@@ -187,6 +189,7 @@ impl Host {
                     self.touched.insert(group);
                 }
             }
+
             // Transaction ids are unique only once the number of this start is durable.
             if let Some(map) = &self.map
                 && self.is_boot_durable
@@ -194,10 +197,12 @@ impl Host {
                 let known_leader = |group| self.replicas.get(&group)?.raft.leader();
                 self.calls.dispatch(map, known_leader, &mut self.context);
             }
+
             // Letters to this node are delivered here, and may cause more work.
             let Some(own) = self.context.output.letters.remove(&id) else { break };
             own.into_iter().for_each(|letter| self.receive(id, letter));
         }
+
         let mut output = std::mem::take(&mut self.context.output);
         output.marks.append(&mut self.context.bugs.marks);
         let position = self.context.position;

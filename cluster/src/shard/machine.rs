@@ -84,6 +84,7 @@ impl Machine {
             let held = self.prepared.values().map(|prepared| &prepared.locks);
             !self.prepared.is_empty() && part.locks().conflict_with_any(held)
         };
+
         let is_served;
         let mut is_blocked = false;
         match request {
@@ -126,6 +127,7 @@ impl Machine {
                 is_blocked = self.is_blocked(step);
             }
         }
+
         if !is_served {
             return Some(Refusal::Moved);
         }
@@ -141,6 +143,7 @@ impl Machine {
         if let Some(refusal) = self.refusal(request, bugs) {
             return Err(refusal);
         }
+
         let response = match request {
             Request::Read(part) => {
                 let vote = part.vote(&self.values, self.revision);
@@ -173,6 +176,7 @@ impl Machine {
             }
             Request::Handover { target, step, .. } => self.hand_over(*target, step, bugs),
         };
+
         if !request.is_read() {
             self.freeze_if_drained(bugs);
         }
@@ -210,13 +214,16 @@ impl Machine {
             }
             self.finished.insert(id);
         }
+
         if let Some(response) = self.sessions.look_up(*session) {
             return response;
         }
+
         let mut votes = votes.clone();
         votes.join(part.vote(&self.values, self.revision), part);
         let committed = votes.decision();
         let answer = votes.into_answer(committed.revision);
+
         // There is no answer if a value or the result is too large. Nothing is written then.
         if answer.is_some() {
             self.write(part, committed);
@@ -225,6 +232,7 @@ impl Machine {
                 self.decisions.insert(id, Decision { committed, at: part.end(), participants });
             }
         }
+
         self.sessions.record(*session, answer.clone());
         Response::Executed(answer)
     }

@@ -229,6 +229,7 @@ impl Vote {
     pub(super) fn join(&mut self, vote: Vote, part: &Part) {
         self.holds &= vote.holds;
         self.revision = self.revision.max(vote.revision);
+
         for ((results, part_results), branch) in
             self.results.iter_mut().zip(vote.results).zip(&part.branches)
         {
@@ -236,6 +237,7 @@ impl Vote {
             let (Some(mut joined), Some(part_results)) = (results.take(), part_results) else {
                 continue;
             };
+
             for ((position, result), operation) in part_results.into_iter().zip(&branch.operations)
             {
                 match (joined.get_mut(&position), result, operation) {
@@ -247,6 +249,7 @@ impl Vote {
                     (_, result, _) => drop(joined.insert(position, result)),
                 }
             }
+
             let size: usize = joined.values().map(OperationResult::size).sum();
             if size <= RESULT_BYTES_MAX {
                 *results = Some(joined);

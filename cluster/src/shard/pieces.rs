@@ -147,6 +147,7 @@ impl SnapshotReceiver {
                 is_complete: false,
             });
         }
+
         let Some(receiver) = slot else { return false };
         let is_same_transfer = receiver.from == from
             && receiver.term == term
@@ -155,6 +156,7 @@ impl SnapshotReceiver {
         if !is_next_piece {
             return false;
         }
+
         items.into_iter().for_each(|item| receiver.machine.insert(item));
         receiver.taken += 1;
         receiver.is_complete = is_last;

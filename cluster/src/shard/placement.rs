@@ -119,6 +119,7 @@ impl ShardMap {
         if nodes.is_empty() {
             nodes = self.filled(nodes, voters, &Voters::new());
         }
+
         if let Some(node) = nodes.iter().find(|node| !voters.contains(node)) {
             return Err(Refused::Invalid(format!("node {node} is not a voter")));
         }
@@ -128,6 +129,7 @@ impl ShardMap {
         if self.handover.is_some() {
             return Err(Refused::Pending);
         }
+
         let range = KeyRange { start, end: source.range.end.clone() };
         let target = Shard { group: self.next_group, range, nodes };
         let handover = Some(Handover { source: source.clone(), target, is_switched: false });

@@ -88,6 +88,7 @@ impl Replica {
             election_beats: u8::try_from(settings.election / settings.heartbeat).unwrap_or(u8::MAX),
             ..Config::new(settings.id, Configuration::of(shard.nodes.iter().copied()))
         };
+
         let mut replica = Replica {
             group: shard.group,
             raft: Raft::new(config, Recovered { hard_state, snapshot, base, log }),
@@ -104,9 +105,11 @@ impl Replica {
             senders: BTreeMap::new(),
             receiver: None,
         };
+
         let mut effects = Vec::new();
         replica.raft.start(&mut effects);
         replica.carry_out(effects, context);
+
         // The first node of a new group campaigns early, which spreads the leaders. By then the
         // others have learned the map with a heartbeat.
         if hard_state.term == 0 && shard.nodes.first() == Some(&context.settings.id) {
@@ -205,6 +208,7 @@ impl Replica {
         if self.raft.more_to_apply() {
             self.step(Event::ApplyMore, context);
         }
+
         let mut reads = Vec::new();
         let mut proposals = Vec::new();
         // Of the calls that wait for the same key, only one gets a log entry.
@@ -219,6 +223,7 @@ impl Replica {
                 self.answer(call, Err(refusal), context);
                 continue;
             }
+
             self.next_tag += 1;
             if call.request.is_read() {
                 reads.push(self.next_tag);
@@ -231,12 +236,14 @@ impl Replica {
             }
             self.submitted.insert(self.next_tag, call);
         }
+
         if !proposals.is_empty() {
             self.step(Event::Propose(proposals), context);
         }
         if !reads.is_empty() {
             self.step(Event::Read(reads), context);
         }
+
         if self.leads() { self.machine.deliveries().collect() } else { Vec::new() }
     }
 
@@ -368,6 +375,7 @@ impl Replica {
                 _ => {}
             }
         }
+
         // Only now has the machine applied everything that the core counts as applied.
         for to in lagging {
             let snapshot = self.raft.snapshot_at_applied();

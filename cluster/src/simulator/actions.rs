@@ -215,20 +215,24 @@ fn depose_leaders(plan: &Plan, end: Time, actions: &mut Vec<Timed>) {
     while time < end {
         let [kind, length, clock_jump, node, direction] = [(); 5].map(|()| random.next());
         let absence = (700 + length % 800) * MS;
+
         // No other fault is active while the leader is away.
         let quiet = time..time + absence + 200 * MS;
         actions.retain(|(other_time, _)| !quiet.contains(other_time));
         actions.push((time, Action::Heal));
+
         let victim = Target::Leader;
         let by = (clock_jump % (10 * SECOND)).cast_signed();
         let sets_leader_clock_back = clock_jump % 2 == 0;
         if sets_leader_clock_back {
             actions.push((time, Action::SetWall { victim, by: -by }));
         }
+
         actions.push(match kind % 4 {
             0 => (time, Action::Isolate { victim, way: Direction::Both, time: absence }),
             _ => (time, Action::Pause { victim, time: absence }),
         });
+
         time = quiet.end;
         let victim = Target::Node(1 + node % plan.nodes);
         let by = if direction % 2 == 0 { by } else { -by };

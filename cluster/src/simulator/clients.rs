@@ -125,6 +125,7 @@ impl Clients {
             sequence: 0,
             current: None,
         };
+
         let count = 2 * nodes + 2;
         let key = |name| KeyState { name, used: 0, unknown: 0, last: None };
         Clients {
@@ -260,6 +261,7 @@ impl Clients {
         if self.clients[client].attempt != attempt {
             return;
         }
+
         let may_have_happened = matches!(reply, Reply::Unknown);
         match reply {
             Reply::Opened(session) => {
@@ -305,6 +307,7 @@ impl Clients {
             let next_node = 1 + client.target % nodes;
             client.target = leader.unwrap_or(next_node);
         }
+
         if let Some(current) = &mut client.current {
             let is_write = !matches!(current.call, Call::Read { .. });
             current.may_have_happened |= may_have_happened && is_write;
@@ -313,6 +316,7 @@ impl Clients {
                 return self.complete(now, number, kind, None, Some(why), queue);
             }
         }
+
         self.schedule_next(now + pause, number, queue);
     }
 
@@ -340,6 +344,7 @@ impl Clients {
         let client = &mut self.clients[number];
         let Some(CurrentOperation { call, .. }) = client.current.take() else { return };
         self.history.push(ClientEvent { value, error, ..client.event(now, kind, call) });
+
         if kind == Kind::Info {
             // The operation stays open for ever, so the client goes on as a new process.
             client.process = self.next_process;
@@ -349,6 +354,7 @@ impl Clients {
         if kind == Kind::Ok && !matches!(call, Call::Read { .. }) {
             self.last_change = now;
         }
+
         self.update_key(call, kind, value);
         let mean_pause = self.clients.len() as u64 * SECOND / OPERATIONS_PER_SECOND;
         let next = now + self.random.between(mean_pause / 2, mean_pause * 3 / 2);
@@ -379,6 +385,7 @@ impl Clients {
             self.keys[place] = KeyState { name: self.next_key, used: 0, unknown: 0, last: None };
             self.next_key += 1;
         }
+
         self.keys[place].used += 1;
         let KeyState { name: key, last, .. } = self.keys[place];
         let value = self.next_value;

@@ -125,6 +125,7 @@ mod tests {
         for (time, node) in [(5, 1), (3, 2), (5, 3), (9, 4)] {
             queue.add(time, SimulationEvent::Start(node));
         }
+
         let mut order = Vec::new();
         while let Some((time, _, SimulationEvent::Start(node))) = queue.next(5) {
             order.push((time, node));

@@ -117,10 +117,12 @@ impl World {
         let start = self.now;
         let end = self.plan.length;
         let phase_length = end.saturating_sub(start);
+
         // The cluster has the first half of the phase to settle on a leader.
         self.run_until(start + phase_length / 2);
         let terms_at_half_time = self.oracle.facts.terms_led;
         let members_at_half_time = self.leader_configuration().cloned();
+
         let mut inherited = InheritedLog::default();
         while self.now < end && self.oracle.violation.is_none() {
             let progress_before = self.healthy_progress(&mut inherited);
@@ -141,6 +143,7 @@ impl World {
                 },
             );
         }
+
         let leader_changes = self.oracle.facts.terms_led - terms_at_half_time;
         // A late membership change may remove the leader, so the leader may also change if the
         // configuration has changed.
@@ -149,6 +152,7 @@ impl World {
         self.check_progress(is_leadership_stable, None, || {
             format!("the leader did not stay the same without faults: {leader_changes} more were elected")
         });
+
         self.drain(end);
         self.resume_clients();
     }

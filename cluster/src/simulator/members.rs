@@ -36,6 +36,7 @@ impl World {
             let id = (1..=self.nodes.len() as NodeId).find(|id| !current.contains(*id))?;
             Some(Change::AddLearner { id, address: format!("n{id}").into() })
         };
+
         match request {
             MembershipRequest::Enroll => match current.learners.first() {
                 Some(&id) => Some(Change::Promote { id }),

@@ -60,6 +60,7 @@ impl Network {
         if *cut_until > now {
             return (None, None);
         }
+
         let delay = |draw: u64, is_late: bool| {
             let usual = MS / 5 + draw % (3 * MS);
             let lateness_draw = draw >> 20;
@@ -68,6 +69,7 @@ impl Network {
         if is_reliable {
             return (Some(delay(delay_draw, /* is_late */ false)), None);
         }
+
         // One draw serves four decisions: each one shifts it by a different number of bits.
         let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;
         let is_lost = chance(0, loss);
@@ -75,6 +77,7 @@ impl Network {
         let is_repeated = chance(32, repeat);
         // At least a fifth of the duplicates are late, even if no original is.
         let is_copy_late = chance(48, late.max(200));
+
         let arrival = if is_lost { None } else { Some(delay(delay_draw, is_late)) };
         let copy = if is_repeated { Some(delay(copy_delay_draw, is_copy_late)) } else { None };
         (arrival, copy)

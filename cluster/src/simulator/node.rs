@@ -75,6 +75,7 @@ impl Node {
         let drift_ppm = RandomSettings::DRIFT * 1000;
         config.lease =
             plan.has_leases().then_some(Lease { election_us: ELECTION_TIMEOUT, drift_ppm });
+
         Node {
             config,
             raft: None,

@@ -303,6 +303,7 @@ impl Oracle {
         if self.written.len() <= place {
             self.written.resize(place + 1, Vec::new());
         }
+
         match self.written[place].iter().find(|known| known.term == entry.term) {
             None => self.written[place].push(WrittenEntry {
                 term: entry.term,
@@ -404,8 +405,10 @@ impl Oracle {
         let text = || format!("n{first_leader} and n{id} both lead term {term}");
         let subject = Subject::Election { node: id, term };
         self.check(first_leader == id, Promise::ElectionSafety, subject, text);
+
         let Some(core) = &node.raft else { return };
         self.check_votes(id, term, core.configuration());
+
         // Only entries that are still in the log are compared. The snapshot covers earlier entries.
         // The core also knows the term of the entry just before its first one.
         let compacted = core.first().saturating_sub(2) as usize;
@@ -417,6 +420,7 @@ impl Oracle {
                 break;
             }
         }
+
         let Some(missing) = missing else { return };
         let subject = Subject::MissingEntry { node: id, term, index: missing.index };
         self.check(false, Promise::LeaderCompleteness, subject, || {
@@ -437,6 +441,7 @@ impl Oracle {
         let applies = || format!("n{id} applies {}", words::position(entry.position()));
         let text = || format!("{} directly after entry {last}", applies());
         self.check(entry.index == last + 1, Promise::StateMachineSafety, subject, text);
+
         let state_hash = next_state_hash(nodes[place(id)].state_hash, entry, answer.as_ref());
         let place_of_entry = entry.index as usize - 1;
         if let Some(known) = self.committed.get(place_of_entry) {
@@ -454,6 +459,7 @@ impl Oracle {
         } else {
             self.record_first_application(id, nodes, entry, answer, state_hash);
         }
+
         state_hash
     }
 

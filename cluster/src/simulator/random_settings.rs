@@ -78,11 +78,13 @@ impl RandomSettings {
                 random.between(1000 - RandomSettings::DRIFT, 1001 + RandomSettings::DRIFT)
             });
         }
+
         let usual_sync = random.one_of(&[1, 4, 4, 20]) * MS;
         let mut sync = [usual_sync; ALL_NODES_MAX];
         if random.chance(300) {
             sync.fill_with(|| random.one_of(&[1, 4, 20, 60]) * MS);
         }
+
         // Delayed messages must have arrived before the liveness phase expects stability.
         let longest_delay = plan.length / 20;
         let changes = random.chance(500);

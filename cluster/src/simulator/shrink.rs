@@ -31,10 +31,12 @@ pub fn shrink_with(
     if !still_fails(&outcome) {
         return None;
     }
+
     let all_actions = outcome.actions.clone();
     let end = outcome.violation.as_ref().map_or(u64::MAX, |violation| violation.time);
     let mut until_violation = all_actions.clone();
     until_violation.retain(|(time, _)| *time <= end);
+
     // `outcome` is always that of the last run that failed.
     let mut fails_with = |actions: &[Timed]| {
         let tried =
@@ -45,6 +47,7 @@ pub fn shrink_with(
         }
         fails
     };
+
     let failing = if fails_with(&until_violation) { until_violation } else { all_actions };
     // The original plan and the shortened plan have taken a run each.
     let kept = needed_actions(failing, runs.saturating_sub(2), &mut fails_with);
@@ -74,6 +77,7 @@ fn needed_actions(
                 start = end;
             }
         }
+
         // Passes over single actions are repeated until one of them removes nothing.
         if group_size == 1 && !has_shrunk {
             break;

@@ -30,10 +30,12 @@ impl World {
         if node.writing {
             return;
         }
+
         node.writing = true;
         node.entries_since_snapshot = 0;
         let snapshot = raft.snapshot_at_applied();
         self.oracle.tell(|story| story.took_snapshot(id, snapshot.last));
+
         let bugs = self.plan.bugs;
         let content_bugs = [Bug::SnapshotDropsSessions, Bug::SnapshotDetachesLeases];
         let store = if content_bugs.iter().any(|bug| bugs.has(*bug)) {
@@ -49,6 +51,7 @@ impl World {
                 self.mark(id, bug, Mark::Triggered);
             }
         }
+
         let node = &self.nodes[place(id)];
         let file = SnapshotFile { snapshot, store, state_hash: node.state_hash };
         let time = self.now + self.snapshots.between(MS / 2, self.settings.snapshot_time);
@@ -92,6 +95,7 @@ impl World {
             abandoned: false,
             file: file.clone(),
         };
+
         // One draw serves two decisions: each one shifts it by a different number of bits.
         let chance = |shift: u32, per_thousand: u64| (fate_draw >> shift) % 1000 < per_thousand;
         let duration = MS + duration_draw % self.settings.transfer_time;
@@ -101,6 +105,7 @@ impl World {
             self.end_transfer(&transfer, arrival, snapshot.last.index, /* arrived */ false);
             return;
         }
+
         transfer.abandoned = chance(16, self.settings.late_transfers) && !self.network.is_reliable;
         if transfer.abandoned {
             self.end_transfer(&transfer, arrival, snapshot.last.index, /* arrived */ false);
@@ -134,6 +139,7 @@ impl World {
         let has_restarted = (sender.incarnation, receiver.incarnation) != incarnations;
         let is_down = sender.raft.is_none() || receiver.raft.is_none();
         let is_lost = has_restarted || is_down || self.network.is_cut(self.now, from, to);
+
         // The sender of an abandoned transfer has already learned of a failure.
         if !abandoned {
             let has_arrived = !is_lost;
@@ -143,6 +149,7 @@ impl World {
         if is_lost {
             return;
         }
+
         let snapshot = transfer.file.snapshot.clone();
         self.record_step(|| format!("n{to} gets a snapshot up to {} from n{from}", snapshot.last));
         self.nodes[place(to)].disk.store_snapshot(transfer.file.clone());

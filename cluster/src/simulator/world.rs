@@ -306,6 +306,7 @@ impl World {
                 Effect::Mark(bug, mark) => self.mark(id, bug, mark),
             }
         }
+
         self.flush_relays(id);
         match crash_downtime {
             Some(down) => self.crash(id, down),
@@ -509,6 +510,7 @@ impl World {
         let Some(raft) = &node.raft else {
             return self.reply(request, Reply::Refused("down"));
         };
+
         let leads = raft.role() == Role::Leader;
         let is_read = server::is_read(request.kind);
         let reads_locally = is_read && (bugs.has(Bug::FollowerRead) || leader_of_learner.is_some());
@@ -519,6 +521,7 @@ impl World {
         {
             return self.forward_request(id, leader, request);
         }
+
         let tag = self.new_tag();
         self.nodes[place(id)].server.add(tag, request);
         if is_read {
@@ -529,6 +532,7 @@ impl World {
             let read = if request.by_lease { Event::ReadByLease } else { Event::Read };
             return self.event(id, read(vec![tag]));
         }
+
         // With the bug, the leader compares now, and not when the entry is applied.
         let mut decided = false;
         if leads

@@ -78,22 +78,26 @@ impl SnapshotHeader {
         /// The size of the magic, the format and the length, which precede the body.
         const PREFIX: usize = 16;
         const CRC: usize = 4;
+
         let mut bytes = vec![0; PREFIX];
         reader.read_exact(&mut bytes)?;
         if &bytes[..8] != MAGIC {
             return Err(damage("it does not start with RAFTSNAP"));
         }
+
         let format = u32_at(&bytes, 8);
         let length = u32_at(&bytes, 12) as usize;
         if length > BODY_MAX {
             return Err(damage("its header is too long"));
         }
+
         bytes.resize(PREFIX + length + CRC, 0);
         reader.read_exact(&mut bytes[PREFIX..])?;
         let (covered, crc) = bytes.split_at(PREFIX + length);
         if crc32c::crc32c(covered) != u32_at(crc, 0) {
             return Err(damage("the checksum of its header is wrong"));
         }
+
         if ![1, FORMAT].contains(&format) {
             let message = format!("it has format {format}; this program reads {FORMAT}");
             return Err(damage(message));
@@ -185,6 +189,7 @@ impl BlockReader {
         self.reader.read_exact(&mut head)?;
         let length = u32_at(&head, 0) as usize;
         let crc = u32_at(&head, 4);
+
         if length == 0 {
             // No block is empty, so this is the start of the trailer.
             let mut trailer = [0; 16];
@@ -194,6 +199,7 @@ impl BlockReader {
             let is_whole = is_end && trailer == self.checksum.trailer();
             return if is_whole { Ok(None) } else { Err(damage("its end is not as written")) };
         }
+
         if length > BLOCK_MAX {
             return Err(damage(format!("block {} is too long", self.checksum.blocks + 1)));
         }

@@ -62,12 +62,14 @@ fn what_was_written_is_read_back_and_older_ones_are_gone() {
     let disk = MemoryDisk::new();
     let files = files(&disk, Bugs::NONE);
     assert_eq!(loaded(&files).unwrap(), None);
+
     for index in [5, 9, 70] {
         write(&files, index).unwrap();
         disk.crash();
         assert_eq!(loaded(&files).unwrap(), Some(index));
         assert_eq!(disk.names().unwrap(), [file::name(snapshot(index, 2).last)]);
     }
+
     write(&files, 8).unwrap();
     assert_eq!(loaded(&files).unwrap(), Some(70), "a newer one is never replaced by an older");
 }
@@ -134,11 +136,13 @@ fn a_file_with_any_bit_flipped_or_cut_anywhere_is_refused() {
     write(&files, 5).unwrap();
     let name = file::name(snapshot(5, 2).last);
     let whole = disk.read(&name).unwrap();
+
     let refuse = |bytes: Vec<u8>, what: &str| {
         disk.put(&name, bytes);
         let error = files.load().expect_err(what);
         assert!(matches!(error, SnapshotError::Damaged { .. }), "{what}: {error}");
     };
+
     for at in 0..whole.len() {
         for bit in [0, 7] {
             let mut damaged = whole.clone();
@@ -148,6 +152,7 @@ fn a_file_with_any_bit_flipped_or_cut_anywhere_is_refused() {
         refuse(whole[..at].to_vec(), &format!("cut at {at}"));
     }
     refuse([&whole[..], &[0]].concat(), "a byte too many");
+
     disk.put(&name, whole);
     assert_eq!(loaded(&files).unwrap(), Some(5));
 }
@@ -171,6 +176,7 @@ fn a_failed_or_stopped_writer_leaves_nothing_and_the_next_one_succeeds() {
     let error = files.write(&snapshot(9, 2), &state(9), &stopped).unwrap_err();
     assert!(error.to_string().contains("stopping"), "{error}");
     assert_eq!(disk.names().unwrap(), [""; 0]);
+
     write(&files, 9).unwrap();
     assert_eq!(loaded(&files).unwrap(), Some(9));
 }
@@ -215,6 +221,7 @@ fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_dur
     write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
     let receiver = files(&receiver_disk, Bugs::NONE);
     let offer = files(&sender_disk, Bugs::NONE).offer_newest().unwrap();
+
     let mut before = 0;
     for withheld in [9, 3, 1] {
         let error = transfer(&sender_disk, &receiver, 64, withheld).unwrap_err();
@@ -225,6 +232,7 @@ fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_dur
         assert!(arrived > before && arrived + 64 * withheld as u64 >= offer.size, "{arrived}");
         before = arrived;
     }
+
     let (arrived, store) = transfer(&sender_disk, &receiver, 64, 0).unwrap();
     assert_eq!((arrived, blocks(&store)), (snapshot(40, 2), blocks(&state(40))));
     receiver_disk.crash();
@@ -241,6 +249,7 @@ fn a_part_that_was_never_written_is_written_before_the_snapshot_counts() {
     for changes in 0..60 {
         let receiver_disk = MemoryDisk::new();
         let receiver = files(&receiver_disk, Bugs::NONE);
+
         receiver_disk.fail_sync(0);
         receiver_disk.fail_after(changes);
         transfer(&sender_disk, &receiver, 64, 3).unwrap_err();
@@ -248,9 +257,11 @@ fn a_part_that_was_never_written_is_written_before_the_snapshot_counts() {
         // If the process died before its first sync, the sync failure has not occurred yet. Cancel
         // it.
         receiver_disk.fail_sync(u64::MAX);
+
         assert_eq!(loaded(&receiver).unwrap(), None);
         let offer = files(&sender_disk, Bugs::NONE).offer_newest().unwrap();
         resumed += u32::from(receiver.received_bytes(&offer).unwrap() > 64);
+
         transfer(&sender_disk, &receiver, 64, 0).unwrap();
         receiver_disk.crash();
         assert_eq!(loaded(&receiver).unwrap(), Some(40), "died after {changes} changes");
@@ -264,10 +275,12 @@ fn a_damaged_snapshot_that_arrives_is_not_taken() {
     let receiver_disk = MemoryDisk::new();
     write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
     write(&files(&receiver_disk, Bugs::NONE), 5).unwrap();
+
     let name = file::name(snapshot(40, 2).last);
     let mut bytes = sender_disk.read(&name).unwrap();
     bytes[300] ^= 1;
     sender_disk.put(&name, bytes);
+
     let error = transfer(&sender_disk, &files(&receiver_disk, Bugs::NONE), 64, 0).unwrap_err();
     assert!(error.to_string().contains("checksum"), "{error}");
     assert_eq!(loaded(&files(&receiver_disk, Bugs::NONE)).unwrap(), Some(5));
@@ -296,6 +309,7 @@ fn what_has_arrived_of_another_snapshot_is_removed() {
     let sender_disk = MemoryDisk::new();
     let receiver_disk = MemoryDisk::new();
     let receiver = files(&receiver_disk, Bugs::NONE);
+
     for (index, left) in [(40, 1), (50, 1), (45, 1)] {
         sender_disk.restore(Vec::new());
         write(&files(&sender_disk, Bugs::NONE), index).unwrap();
@@ -304,6 +318,7 @@ fn what_has_arrived_of_another_snapshot_is_removed() {
         assert_eq!(names.len(), left, "{names:?}");
         assert!(names[0].contains(&format!("{index:020}")), "{names:?}");
     }
+
     write(&receiver, 44).unwrap();
     assert_eq!(receiver_disk.names().unwrap().len(), 2, "what is newer stays");
     write(&receiver, 46).unwrap();
@@ -319,13 +334,16 @@ fn a_part_that_is_damaged_is_found_at_the_end_and_sent_again() {
     write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
     let receiver = files(&receiver_disk, Bugs::NONE);
     transfer(&sender_disk, &receiver, 64, 9).unwrap_err();
+
     let part = receiver_disk.names().unwrap().remove(0);
     let mut bytes = receiver_disk.read(&part).unwrap();
     bytes[200..260].fill(0);
     receiver_disk.put_growing(&part, bytes);
+
     let error = transfer(&sender_disk, &receiver, 64, 0).unwrap_err();
     assert!(error.to_string().contains("checksum"), "{error}");
     assert_eq!(receiver_disk.names().unwrap(), [""; 0]);
+
     transfer(&sender_disk, &receiver, 64, 0).unwrap();
     assert_eq!(loaded(&receiver).unwrap(), Some(40));
 }

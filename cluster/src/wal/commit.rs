@@ -216,6 +216,7 @@ impl Writer {
             let start = Instant::now();
             let syncs_before = self.segments.syncs;
             self.shared.timer.start(start);
+
             self.segments.push(batches);
             let flushed = self.segments.flush();
             let has_synced = self.segments.syncs > syncs_before;
@@ -224,6 +225,7 @@ impl Writer {
                 self.progress.send_modify(|p| p.failed = Some(error.to_string()));
                 return;
             }
+
             self.shared.held.store(self.segments.waiting_batches(), Ordering::Relaxed);
             if new_batches > 0 {
                 let took = start.elapsed().as_micros() as u64;
@@ -234,6 +236,7 @@ impl Writer {
             if !self.segments.marks.is_empty() {
                 self.shared.queue().marks.append(&mut self.segments.marks);
             }
+
             let durable = self.segments.durable();
             let full = self.segments.is_full();
             self.progress.send_if_modified(|progress| {

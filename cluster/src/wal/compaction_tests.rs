@@ -85,12 +85,14 @@ fn a_compacted_log_keeps_what_follows_and_the_vote_and_loses_its_old_segments() 
     write(&disk, &batches);
     let left = segments(&disk);
     assert!(!left.contains(&"wal-00000001".to_owned()) && left.len() < 6, "{left:?}");
+
     disk.crash();
     let (wal, contents, report) = open(&disk, SIZE).unwrap();
     assert_eq!(Some(&contents), states(&batches).last());
     assert_eq!((contents.base, contents.hard_state.term), (at(45, 2), 2));
     assert_eq!(report.segments, left.len() as u64);
     assert_eq!(wal.metrics().segments.load(std::sync::atomic::Ordering::Relaxed), report.segments);
+
     append(&wal, batch(1, vec![entry(62, 2, "and on")]));
     drop(wal);
     assert_eq!(open(&disk, SIZE).unwrap().1.entries.last(), Some(&entry(62, 2, "and on")));
@@ -109,10 +111,12 @@ fn a_reset_forgets_everything_and_its_old_segments_go_with_the_next_compaction()
     batches.push(batch(next(), vec![entry(51, 3, "after the snapshot")]));
     write(&disk, &batches);
     let before = segments(&disk).len();
+
     let (wal, contents, _) = open(&disk, SIZE).unwrap();
     assert_eq!(Some(&contents), states(&batches).last());
     append(&wal, compact(1, 50, 3));
     drop(wal);
+
     // Two segments may remain: the one with the reset and the entries after it, and one with the
     // compaction.
     let left = segments(&disk);
@@ -152,6 +156,7 @@ fn a_crash_at_any_change_of_the_disk_leaves_a_state_that_was_written() {
             let disk = MemoryDisk::new();
             let (wal, ..) = open(&disk, SIZE).unwrap();
             disk.fail_after(changes);
+
             let mut durable = 0;
             for batch in &batches {
                 let ticket = batch.ticket;
@@ -160,6 +165,7 @@ fn a_crash_at_any_change_of_the_disk_leaves_a_state_that_was_written() {
                 }
                 durable = ticket;
             }
+
             drop(wal);
             let died = disk.restart(power_cut);
             let (wal, contents, _) = open(&disk, SIZE).unwrap_or_else(|e| panic!("{changes}: {e}"));
@@ -169,6 +175,7 @@ fn a_crash_at_any_change_of_the_disk_leaves_a_state_that_was_written() {
             assert!(found as u64 >= durable, "{changes}: {durable} were durable, {found} are left");
             drop(wal);
             assert_eq!(open(&disk, SIZE).unwrap().1, contents, "recovery is not idempotent");
+
             if !died {
                 assert!(deaths > 100, "{deaths}");
                 return;
@@ -196,15 +203,18 @@ fn whatever_is_left_of_deleted_segments_is_deleted_again() {
     let before = MemoryDisk::new();
     write(&before, &batches[..last]);
     let all = before.image();
+
     let after = MemoryDisk::new();
     after.restore(all.clone());
     let (wal, ..) = open(&after, SIZE).unwrap();
     append(&wal, Batch { ticket: 1, ..batches[last].clone() });
     drop(wal);
+
     let left = segments(&after);
     let deleted: Vec<_> =
         all.iter().filter(|(name, _)| name.starts_with("wal-") && !left.contains(name)).collect();
     assert!((2..8).contains(&deleted.len()), "{}", deleted.len());
+
     for subset in 0..1_u32 << deleted.len() {
         let disk = MemoryDisk::new();
         disk.restore(after.image());
@@ -213,6 +223,7 @@ fn whatever_is_left_of_deleted_segments_is_deleted_again() {
                 disk.put(name, bytes.clone());
             }
         }
+
         let (wal, contents, _) = open(&disk, SIZE).unwrap_or_else(|e| panic!("{subset:b}: {e}"));
         drop(wal);
         assert_eq!(contents, states(&batches)[last + 1], "{subset:b}");
@@ -242,6 +253,7 @@ fn a_compacted_log_with_any_bit_flipped_is_a_state_that_was_written_or_refused()
     let batches = batches();
     write(&disk, &batches);
     let states = states(&batches);
+
     let mut refused = 0;
     let mut taken = 0;
     for name in segments(&disk) {
@@ -265,5 +277,6 @@ fn a_compacted_log_with_any_bit_flipped_is_a_state_that_was_written_or_refused()
             }
         }
     }
+
     assert!(refused > 1000 && taken > 0, "{refused} refused, {taken} taken");
 }

@@ -86,9 +86,11 @@ impl Directory {
         let named = |what, error| named(what, path, error);
         let existed = path.is_dir();
         let lock_path = path.join(LOCK);
+
         // Note which paths this call creates: the lock file and its missing ancestors.
         let is_missing = |path: &&Path| path.symlink_metadata().is_err();
         let created = lock_path.ancestors().take_while(is_missing).map(Path::to_owned).collect();
+
         fs::create_dir_all(path).map_err(|e| named("create the data directory", e))?;
         // A new directory is durable only once its parent is synced.
         if !existed && let Some(parent) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
@@ -96,6 +98,7 @@ impl Directory {
                 .and_then(|p| p.sync_all())
                 .map_err(|e| named("sync the parent of", e))?;
         }
+
         let handle = File::open(path).map_err(|e| named("open the data directory", e))?;
         let file = OpenOptions::new()
             .create(true)

@@ -83,6 +83,7 @@ fn nothing_durable_is_lost_by_failed_syncs_restarts_and_power_failures() {
             durable: 0,
             failed_syncs: 0,
         };
+
         let mut power_failures = 0;
         while trial.failed_syncs < EACH || power_failures < EACH {
             if trial.below(4) > 0 {
@@ -91,6 +92,7 @@ fn nothing_durable_is_lost_by_failed_syncs_restarts_and_power_failures() {
                 let others = trial.below(5);
                 trial.disk.fail_sync(others);
             }
+
             trial.live(size);
             match trial.below(5) {
                 0 | 1 => {}
@@ -112,12 +114,15 @@ fn a_long_torn_record_is_erased_although_the_first_repair_fails() {
     let disk = MemoryDisk::new();
     let open = || Segments::open(Arc::new(disk.clone()), 1, SIZE as u64, Bugs::NONE).map(drop);
     open().unwrap();
+
     let mut bytes = disk.read("wal-00000001").unwrap();
     bytes[SIZE - 100] = 7;
     disk.put("wal-00000001", bytes);
+
     disk.fail_sync(0);
     open().unwrap_err();
     open().unwrap();
+
     disk.crash();
     let bytes = disk.read("wal-00000001").unwrap();
     assert_eq!((bytes[SEGMENT_HEADER_SIZE], bytes[SIZE - 100]), (0, 0));

@@ -41,6 +41,7 @@ fn a_full_disk_takes_what_fits_keeps_the_rest_and_goes_on_by_itself() {
     if !is_alone() {
         return;
     }
+
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, SIZE).unwrap();
     let last = fill_up(&disk, &wal);
@@ -63,8 +64,10 @@ fn a_disk_is_full_before_the_segment_is() {
     if !is_alone() {
         return;
     }
+
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, 4096).unwrap();
+
     disk.fill();
     let mut ticket = 0;
     while !wal.progress().borrow().full {
@@ -73,11 +76,13 @@ fn a_disk_is_full_before_the_segment_is() {
         assert!(ticket < 60, "nobody has noticed");
         wait_for_rest();
     }
+
     for _ in 0..10 {
         ticket += 1;
         append(&wal, batch(ticket, vec![entry(ticket, 1, "still finds its place")]));
     }
     assert_eq!(wal.metrics().segments.load(std::sync::atomic::Ordering::Relaxed), 1);
+
     // The log notices that there is space, even without a new batch.
     disk.limit(None);
     until(&wal, |progress| !progress.full);
@@ -104,11 +109,13 @@ fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
     if !is_alone() {
         return;
     }
+
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, SIZE).unwrap();
     for ticket in 1..=40 {
         append(&wal, batch(ticket, vec![entry(ticket, 1, "0123456789")]));
     }
+
     disk.fill();
     let mut ticket = 40;
     while !wal.progress().borrow().full || wal.progress().borrow().durable == ticket {
@@ -116,6 +123,7 @@ fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
         wal.append(batch(ticket, vec![entry(ticket, 1, "0123456789")])).unwrap();
         wait_for_rest();
     }
+
     let before = segments(&disk);
     // Neither compaction can be written early: the first refers to an entry that is not written
     // yet, and the second frees no segment.
@@ -123,9 +131,11 @@ fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
     wal.append(compact(ticket + 2, 1, 1)).unwrap();
     wait_for_rest();
     assert_eq!(segments(&disk), before);
+
     wal.append(compact(ticket + 3, 30, 1)).unwrap();
     until(&wal, |progress| progress.durable == ticket + 3 && !progress.full);
     assert!(!segments(&disk).contains(&before[0]));
+
     drop(wal);
     disk.crash();
     let (_, contents, _) = open(&disk, SIZE).unwrap();
@@ -138,18 +148,21 @@ fn a_compaction_does_not_go_ahead_of_a_truncation_below_its_base() {
     if !is_alone() {
         return;
     }
+
     for (from, goes_ahead) in [(30, false), (38, true)] {
         let disk = MemoryDisk::new();
         let (wal, ..) = open(&disk, SIZE).unwrap();
         for ticket in 1..=40 {
             append(&wal, batch(ticket, vec![entry(ticket, 1, "0123456789")]));
         }
+
         disk.fill();
         let text = "x".repeat(400);
         let entries = (from..=50).map(|index| entry(index, 2, &text)).collect();
         let truncation =
             Batch { ticket: 41, truncate_from: Some(from), entries, ..Batch::default() };
         let image = segments(&disk);
+
         // The first entry does not fit on the disk, so the truncation after it has to wait.
         wal.append(batch(41, vec![entry(41, 1, &text)])).unwrap();
         wal.append(Batch { ticket: 42, ..truncation }).unwrap();
@@ -157,9 +170,11 @@ fn a_compaction_does_not_go_ahead_of_a_truncation_below_its_base() {
         until(&wal, |progress| progress.full);
         wait_for_rest();
         assert_eq!(segments(&disk) != image, goes_ahead, "from {from}");
+
         disk.limit(None);
         until(&wal, |progress| progress.durable == 43);
         drop(wal);
+
         let (_, contents, _) = open(&disk, SIZE).unwrap();
         let terms: Vec<u64> = contents.entries.iter().map(|entry| entry.term).collect();
         let expected: Vec<u64> = (36..=50).map(|index| if index < from { 1 } else { 2 }).collect();
@@ -198,6 +213,7 @@ fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
         for power_cut in [true, false] {
             let disk = MemoryDisk::new();
             let (wal, ..) = open(&disk, SIZE).unwrap();
+
             // The entries written before the first compaction do not fit in four segments.
             disk.limit(Some(4 * SIZE));
             disk.fail_after(changes);
@@ -210,11 +226,13 @@ fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
                 disk.limit(Some(9 * SIZE));
                 progress = until(&wal, |p| p.durable == last || p.failed.is_some());
             }
+
             drop(wal);
             let died = disk.restart(power_cut);
             disk.limit(None);
             let (wal, contents, _) = open(&disk, SIZE).unwrap_or_else(|e| panic!("{changes}: {e}"));
             drop(wal);
+
             // If a compaction was written early, the log has already discarded entries that the
             // matching state still contains.
             let found = states.iter().rev().find(|(_, state)| {
@@ -225,6 +243,7 @@ fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
                 found.unwrap_or_else(|| panic!("{changes}: with a hole: {contents:?}"));
             assert!(*found >= progress.durable, "{changes}: {progress:?}, {found} are left");
             assert_eq!(open(&disk, SIZE).unwrap().1, contents, "recovery is not idempotent");
+
             if !died {
                 assert!(deaths > 60 && waits > 30, "{deaths} deaths, {waits} waits");
                 return;

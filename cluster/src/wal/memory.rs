@@ -359,6 +359,7 @@ impl DiskFile for MemoryFile {
             thread::sleep(Duration::from_millis(1));
             inner = self.disk.inner();
         }
+
         inner.change()?;
         inner.syncs += 1;
         // `fail_syncs` fails every sync. `fail_sync` counts down to a single failure.
@@ -370,6 +371,7 @@ impl DiskFile for MemoryFile {
             inner.files[self.id].dirty.clear();
             return Err(io::Error::other("the disk is broken"));
         }
+
         if !inner.ignore_syncs {
             let file = &mut inner.files[self.id];
             for range in std::mem::take(&mut file.dirty) {

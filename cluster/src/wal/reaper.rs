@@ -106,11 +106,14 @@ mod tests {
         for name in ["read", "linked"] {
             File::create(path(name)).unwrap().set_len(PIECE + 7).unwrap();
         }
+
         let mut reader = directory.reader("read", PIECE).unwrap();
         std::fs::hard_link(path("linked"), path("link")).unwrap();
+
         directory.remove("read").unwrap();
         directory.remove("linked").unwrap();
         drop(directory);
+
         assert_eq!(reader.read_to_end(&mut Vec::new()).unwrap(), 7);
         assert_eq!(path("link").metadata().unwrap().len(), PIECE + 7);
     }

@@ -111,9 +111,11 @@ pub(crate) fn scan(
     let mut replay = Replay::new(has_first_segment);
     let mut last_record = None;
     let mut next_sequence = 1;
+
     for number in numbers.iter().copied() {
         let name = segment_name(number);
         let bytes = disk.read(&name).map_err(|e| WalError::io(disk, "read", &name, e))?;
+
         // The previous segment may lack its seal, because the new segment is created first. The
         // seal takes one sequence number, so the new segment starts after that number.
         let after_seal = next_sequence + u64::from(scan.tail.is_some());
@@ -124,6 +126,7 @@ pub(crate) fn scan(
         let first_sequence = header.first;
         let is_last = numbers.last() == Some(&number);
         let segment = Segment { disk, name: &name, bytes: &bytes, header };
+
         // The highest log index is tracked for each segment, to know when it can be deleted.
         replay.highest = 0;
         let (end, records) = segment.replay(first_sequence, &mut replay)?;
@@ -132,6 +135,7 @@ pub(crate) fn scan(
         if let Some(index) = replay.reset.take() {
             scan.sealed.iter_mut().for_each(|segment| segment.highest = index);
         }
+
         let is_unused = is_last && end.sequence == first_sequence;
         if is_unused && let Some(tail) = &mut scan.tail {
             // The segment was created but never used, because of a crash before the previous one
@@ -143,11 +147,13 @@ pub(crate) fn scan(
             let message = format!("the segment has no end mark, but {name} follows it");
             return Err(damage(disk, &tail.name, tail.offset, message));
         }
+
         next_sequence = end.sequence;
         if end.sealed && is_last {
             let message = "this segment is missing: the one before it says that it exists";
             return Err(damage(disk, &segment_name(number + 1), 0, message.to_owned()));
         }
+
         scan.highest = replay.highest;
         if end.sealed {
             let bytes = end.offset as u64;
@@ -160,6 +166,7 @@ pub(crate) fn scan(
             }
         }
     }
+
     if let Some(tail) = &mut scan.tail {
         tail.last = last_record;
     }
@@ -269,10 +276,12 @@ impl Segment<'_> {
                     replay.apply(item).map_err(damage)?;
                 }
             }
+
             end.last = Some(end.offset);
             end.offset += RECORD_HEADER_SIZE + payload.len();
             end.sequence += 1;
         }
+
         end.dirty = self.count_torn_bytes(&end)?;
         let records = end.sequence - first;
         Ok((end, records))

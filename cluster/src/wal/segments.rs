@@ -117,6 +117,7 @@ impl Segments {
                 (file, header, SEGMENT_HEADER_SIZE as u64, 1)
             }
         };
+
         let mut segments = Segments {
             next_segment: NextSegment::new(Arc::clone(&disk), segment_size, bugs),
             disk,
@@ -135,6 +136,7 @@ impl Segments {
             marks: Vec::new(),
             syncs: 0,
         };
+
         segments
             .remove(&stale)
             .map_err(|e| WalError::io(&*segments.disk, "remove", "an old segment", e))?;
@@ -173,6 +175,7 @@ impl Segments {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let is_half_full = self.offset > self.header.size / 2;
         self.next_segment.prepare(is_half_full)?;
+
         let mut payload = Vec::new();
         let mut last_ticket = self.durable;
         while let Some(queued) = self.queue.pop_front() {
@@ -183,6 +186,7 @@ impl Segments {
                     continue;
                 }
             };
+
             let size = item.size();
             let is_record_full = payload.len() + size > PAYLOAD_MAX;
             let needs_newer_format = self.refuses(&item);
@@ -193,6 +197,7 @@ impl Segments {
                 self.write_payload(&payload)?;
                 payload.clear();
             }
+
             let needs_new_segment = needs_newer_format || !self.fits(payload.len() + size);
             if needs_new_segment {
                 self.queue.push_front(Queued::Item(item));
@@ -204,9 +209,11 @@ impl Segments {
                     Some(_) => return self.compact_ahead(),
                 }
             }
+
             self.track(&mut item);
             item.encode(&mut payload);
         }
+
         if !payload.is_empty() {
             self.write_payload(&payload)?;
         }
@@ -381,6 +388,7 @@ impl Segments {
             TakenSegment::Segment(file, length) => (file, length),
             TakenSegment::DiskFull(reaction) => return Ok(Some(reaction)),
         };
+
         let header = Header {
             format: FORMAT,
             number: self.header.number + 1,
@@ -391,6 +399,7 @@ impl Segments {
             ..self.header
         };
         let file = install(&*self.disk, spare, &header)?;
+
         let mut seal = Vec::new();
         RecordItem::Seal.encode(&mut seal);
         self.write_record(&seal)?;
@@ -399,6 +408,7 @@ impl Segments {
             bytes: self.offset,
             highest: self.highest,
         });
+
         self.highest = 0;
         self.header = header;
         self.file = file;
@@ -425,6 +435,7 @@ fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn 
     if let Some(leftover) = &tail.leftover {
         disk.remove(leftover)?;
     }
+
     let open_and_rewrite_last_record = |name: &str| {
         let mut file = disk.open(name)?;
         if let Some(last) = tail.last.as_ref().filter(|last| last.file == name) {
@@ -432,10 +443,12 @@ fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn 
         }
         io::Result::Ok(file)
     };
+
     let previous_segment = segment_name(tail.header.number.saturating_sub(1));
     if disk.names()?.contains(&previous_segment) {
         open_and_rewrite_last_record(&previous_segment)?.sync()?;
     }
+
     let mut file = open_and_rewrite_last_record(&tail.name)?;
     let bytes_after_end = tail.header.size - tail.offset;
     if tail.dirty && bytes_after_end > ALWAYS_ZEROED {

@@ -71,6 +71,7 @@ fn small_log(disk: &MemoryDisk, size: u64) -> Vec<RecoveredLog> {
         batch(0, vec![entry(4, 3, "")]),
         batch(0, vec![entry(5, 3, "five and some more")]),
     ];
+
     let mut states = vec![contents.clone()];
     for (ticket, batch) in (1..).zip(batches) {
         if let Some(state) = batch.hard_state {
@@ -96,9 +97,11 @@ fn what_a_killed_process_left_in_the_cache_is_durable_once_it_was_read_back() {
         disk.ignore_syncs(true);
         let states = small_log(&disk, size);
         disk.ignore_syncs(false);
+
         let (wal, contents, _) = open(&disk, size).unwrap();
         assert_eq!(Some(&contents), states.last());
         drop(wal);
+
         disk.crash();
         let (_, contents, _) = open(&disk, size).unwrap();
         assert_eq!(Some(&contents), states.last(), "what Raft was told is gone");
@@ -154,6 +157,7 @@ fn batches_that_wait_share_a_sync() {
     }
     wait(&wal, 1000);
     assert!(disk.syncs() - before < 1000, "{} syncs", disk.syncs() - before);
+
     drop(wal);
     assert_eq!(open(&disk, 1 << 20).unwrap().1.entries.len(), 1000);
 }
@@ -166,12 +170,14 @@ fn lost_at_power_cut(ignore_syncs: bool) -> usize {
     if ignore_syncs {
         disk.ignore_syncs(true);
     }
+
     let mut lost = 0;
     let mut acknowledged = 0;
     for incarnation in 0..10 {
         let Ok((wal, contents, _)) = open(disk, 600) else { return lost + acknowledged };
         let found = contents.entries.len();
         lost += acknowledged.max(found) - found;
+
         let mut ticket = 0;
         for _ in 0..20 {
             ticket += 1;
@@ -181,6 +187,7 @@ fn lost_at_power_cut(ignore_syncs: bool) -> usize {
                 wait(&wal, ticket);
             }
         }
+
         acknowledged = found + wal.progress().borrow().durable as usize;
         // The image is what a power failure would leave behind now. The log's thread may continue
         // to write to the disk, but not to the image.
@@ -255,10 +262,12 @@ fn a_log_with_any_bit_flipped_is_a_prefix_or_refused() {
         .rev()
         .find(|at| format::later_record(&bytes, *at, salt(&bytes), 1) == Some(*at))
         .unwrap();
+
     for at in 0..bytes.len() {
         for bit in [0, 7] {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1 << bit;
+            // Damage before the last record is refused, in it looks like a torn write, and after it loses nothing.
             let expected = match at {
                 _ if at < last => None,
                 _ if at < end => Some(states.len() - 2),
@@ -331,6 +340,7 @@ fn a_crash_between_the_new_segment_and_the_end_mark_loses_nothing() {
         append(&wal, batch(ticket, vec![entry(ticket, 1, "0123456789")]));
     }
     drop(wal);
+
     // Undo the last two writes: the first record of the new segment, and the seal of the old one.
     let second = disk.read(&segment_name(2)).unwrap();
     let mut fresh = second.clone();
@@ -338,6 +348,7 @@ fn a_crash_between_the_new_segment_and_the_end_mark_loses_nothing() {
     disk.put(&segment_name(2), fresh);
     let mut first = disk.read(&segment_name(1)).unwrap();
     let end = first.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+
     for kept in 0..=RECORD_HEADER_SIZE {
         first[end - 1 - RECORD_HEADER_SIZE + kept..].fill(0);
         disk.put(&segment_name(1), first.clone());
@@ -357,12 +368,14 @@ fn an_error_of_sync_stays() {
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, 4096).unwrap();
     append(&wal, batch(1, vec![entry(1, 1, "a")]));
+
     disk.fail_syncs();
     wal.append(batch(2, vec![entry(2, 1, "b")])).unwrap();
     let failed = (0..120_000).any(|_| {
         std::thread::sleep(Duration::from_micros(500));
         wal.progress().borrow().failed.is_some()
     });
+
     assert!(failed);
     assert_eq!(wal.progress().borrow().durable, 1);
     assert!(matches!(wal.append(batch(3, vec![])), Err(AppendError::Latched(_))));
@@ -376,10 +389,12 @@ fn a_directory_is_for_one_node_at_a_time_and_one_node_only() {
     let second = Directory::open(&path).unwrap_err();
     assert_eq!(second.kind(), io::ErrorKind::WouldBlock);
     assert!(second.to_string().contains("in use by another node"), "{second}");
+
     let disk: Arc<dyn Disk> = Arc::new(first);
     let (wal, ..) = Wal::open(Arc::clone(&disk), 1, 8192, Bugs::NONE).unwrap();
     append(&wal, batch(1, vec![entry(1, 1, "real")]));
     drop(wal);
+
     let (_, contents, _) = Wal::open(Arc::clone(&disk), 1, 8192, Bugs::NONE).unwrap();
     assert_eq!(contents.entries, [entry(1, 1, "real")]);
     assert!(matches!(

@@ -80,6 +80,7 @@ impl SmallForm {
         if class.is_own() {
             return;
         }
+
         draft.how = match class.name() {
             "kill" if environment.can_shut_down() && random.chance(30) => {
                 // A start takes between milliseconds and seconds, so `again_ms` is drawn on a

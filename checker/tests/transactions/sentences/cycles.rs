@@ -32,6 +32,7 @@ pub(super) fn check(
     let mut classes = vec![];
     let mut missed = vec![];
     let mut steps: Vec<StatedEdge> = Vec::new();
+
     for sentence in text.split(". ") {
         if let Some([reader, writer]) =
             fields("* should have seen *'s write, but did not", sentence)
@@ -51,14 +52,17 @@ pub(super) fn check(
             steps.push(read.ok_or(format!("`{sentence}` does not follow"))?);
         }
     }
+
     let is_cut = text.contains("Every other order");
     if !steps.is_empty() || (is_cut && cases.len() < 12) || (!is_cut && !cover_all_orders(&cases)) {
         return Err("some order of the writes has no cycle".to_owned());
     }
+
     let mildest = classes.iter().max().map(|class| CLASSES[*class]);
     if mildest != Some(name.trim_end_matches("-process").trim_end_matches("-realtime")) {
         return Err(format!("the mildest cycle is {mildest:?}"));
     }
+
     Ok(cases.len())
 }
 
@@ -77,20 +81,24 @@ fn read_step(
         );
         return Some(step);
     }
+
     if let Some([rest, from, to]) = fields("If *, * must be ordered before *", sentence) {
         let step =
             fact(part, rest).filter(|step| (step.from, step.to) == (number(from), number(to)))?;
         supposed.extend(step.order);
         return Some(step);
     }
+
     if let Some([rest, from, to]) = fields("*, so T* must be ordered before *", sentence) {
         let step = read_step(part, rest, level, supposed)?;
         return ((step.from, step.to) == (number(from), number(to))).then_some(step);
     }
+
     let (claim, reason) = sentence.split_once(", because ").unwrap_or((sentence, ""));
     let (claim, older) = claim.split_once("; that is newer than ").unwrap_or((claim, ""));
     let step = fact(part, claim)?;
     let Some((key, earlier, later)) = step.order else { return reason.is_empty().then_some(step) };
+
     let writers = (part.writer(key, earlier)?, part.writer(key, later)?);
     let is_named = older.is_empty() || older == format!("T{}'s {earlier}", writers.0);
     let follows = if reason == format!("T{} read {earlier} before its own write", writers.1) {
@@ -107,6 +115,7 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<StatedEdge> {
     let step =
         |from, to, kind, order| StatedEdge { from: number(from), to: number(to), kind, order };
     let wrote = |txn, key, value| part.writer(number(key), number(value)) == Some(number(txn));
+
     if let Some([from, key, text, to, value]) =
         fields("* read * as *, so it must be ordered before *, which wrote *", clause)
     {
@@ -116,10 +125,12 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<StatedEdge> {
         let order = order.map(|read| (number(key), *read, number(value)));
         return wrote(to, key, value).then(|| step(from, to, "rw", order));
     }
+
     if let Some([from, value, key, to]) = fields("* wrote * to *, and * read it", clause) {
         let is_read = part.has_read(number(to), number(key), number(value));
         return (wrote(from, key, value) && is_read).then(|| step(from, to, "wr", None));
     }
+
     let in_list = fields("The list in * has *'s * ahead of *'s *", clause)
         .map(|[key, from, earlier, to, later]| [from, earlier, key, to, later]);
     if let Some([from, earlier, key, to, later]) =
@@ -133,12 +144,14 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<StatedEdge> {
         let step = step(from, to, "ww", if is_shown { None } else { Some(order) });
         return (wrote(from, key, earlier) && wrote(to, key, later)).then_some(step);
     }
+
     if let Some([from, to]) =
         fields("* and * were run one after the other by the same client", clause)
     {
         return Some(step(from, to, "process", None))
             .filter(|s| part.is_earlier_in_process(s.from, s.to));
     }
+
     let [from, to] = fields("* had ended before * began", clause)?;
     Some(step(from, to, "realtime", None)).filter(|step| part.has_ended_before(step.from, step.to))
 }
@@ -167,12 +180,14 @@ fn check_cycle(
     if let Some(step) = steps.iter().find(|step| !part.is_committed(step.from)) {
         return Err(format!("nothing shows that T{} committed", step.from));
     }
+
     let count = |kind| steps.iter().filter(|step| step.kind == kind).count();
     let class = match count("rw") {
         0 => usize::from(count("wr") > 0),
         1 => 2,
         _ => 3 + usize::from(pairs().any(|(a, b)| a.kind == "rw" && b.kind == "rw")),
     };
+
     let is_forbidden = match class {
         0 | 1 => true,
         2 if level == Level::ReadAtomic => steps.len() == 2 && count("wr") == 1,
@@ -183,6 +198,7 @@ fn check_cycle(
     if !is_forbidden || steps.iter().any(|step| !counts(level, step.kind)) {
         return Err(format!("{level} allows {steps:?}"));
     }
+
     Ok(class)
 }
 

@@ -25,14 +25,17 @@ fn about_values(part: &Counterexample<'_>, text: &str) -> Option<bool> {
     let has_failed = |txn, key, value| {
         part.writer(key, value) == Some(txn) && part.has_outcome(txn, Outcome::Fail)
     };
+
     if let Some([txn, key, value]) = numbers("* read * with * in it twice", text) {
         return Some(part.reads(txn, key).iter().any(|read| is_before(read, value, value)));
     }
+
     if let Some([txn, value, key]) = numbers("* read * from *, but no transaction wrote it", text) {
         let mut all = part.recorded.transactions.iter();
         let is_written = all.any(|txn| txn.ops.contains(&Op::Write(key, value)));
         return Some(part.has_read(txn, key, value) && !is_written);
     }
+
     if let Some([txn, value, key, writer, failed]) =
         numbers("* read * from *, which * wrote, but * failed", text)
     {
@@ -40,6 +43,7 @@ fn about_values(part: &Counterexample<'_>, text: &str) -> Option<bool> {
             part.has_read(txn, key, value) && writer == failed && has_failed(failed, key, value),
         );
     }
+
     let [txn, key, value, writer, failed] =
         numbers("* wrote to * after *, which * wrote, but * failed", text)?;
     let is_shown = |own: &u32| part.all_reads(key).iter().any(|read| is_before(read, value, *own));
@@ -65,6 +69,7 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
             writer == again && txn != writer && part.reads(txn, key).iter().any(is_intermediate),
         );
     }
+
     if let Some([txn, value, key, reader]) =
         numbers("* wrote * to * after other elements, but * read it before them", text)
     {
@@ -82,12 +87,14 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
                 && others.any(|other| reads.iter().any(|read| is_missed(read, other))),
         );
     }
+
     if let Some([txn, value, key]) = numbers("* read * from * before it wrote it", text) {
         let mut earlier =
             part.ops(txn, key).into_iter().take_while(|op| **op != Op::Write(key, value));
         let is_read = earlier.any(|op| matches!(op, Op::Read(_, read) if read.contains(&value)));
         return Some(is_read && part.writer(key, value) == Some(txn));
     }
+
     if let Some([reader, other, key]) =
         numbers("* and * read the same version of *, and both wrote to it", text)
     {
@@ -100,6 +107,7 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
                 && have_written,
         );
     }
+
     if let Some([reader, key, first, other, second]) =
         fields("* read * as *, but * read it as *", text)
     {
@@ -113,6 +121,7 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
             reads(reader, first).iter().any(|a| reads(other, second).iter().any(|b| diverge(a, b))),
         );
     }
+
     let [txn, first, second] = fields("* *, and then *", text)?;
     let is = |text: &str, op: &Op| match op {
         Op::Write(key, value) => text == format!("wrote {value} to k{key}"),
@@ -120,6 +129,7 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
             text.strip_prefix(&format!("read k{key} as ")).is_some_and(|text| shows(text, read))
         }
     };
+
     let [key, _] = fields("read * as *", second)?;
     let ops = part.ops(number(txn), number(key));
     let mut later = ops.iter().skip_while(|op| !is(first, op)).skip(1);

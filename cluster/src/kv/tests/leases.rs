@@ -41,12 +41,14 @@ fn a_lease_takes_its_keys_with_it() {
     }
     execute(&mut store, Action::Write { key: value("b"), value: value("kept") });
     execute(&mut store, Action::WriteWithLease { key: value("c"), value: value("1"), lease: 2 });
+
     let from = store.applied() + 1;
     execute(&mut store, Action::RevokeLease { lease: 1 });
     let keys: Vec<&Bytes> = store.iter().map(|(key, _)| key).collect();
     assert_eq!(keys, ["b", "c", "d"]);
     let deleted = Change { revision: from, key: value("a"), value: None };
     assert_eq!(watch(&mut store, from, &all_keys()), [deleted]);
+
     let late = Action::WriteWithLease { key: value("a"), value: value("1"), lease: 1 };
     assert_eq!(execute(&mut store, late), Answer::LeaseNotFound);
     assert_eq!(execute(&mut store, Action::RenewLease { lease: 1 }), Answer::LeaseNotFound);
@@ -83,9 +85,11 @@ fn a_lease_ends_when_it_was_not_renewed_for_its_time() {
     let mut timers = LeaseTimers::default();
     assert_eq!(timers.next(), None);
     assert_eq!(end_due(&mut store, &mut timers, 0), 0);
+
     execute(&mut store, Action::RenewLease { lease: 1 });
     assert_eq!(end_due(&mut store, &mut timers, SECOND / 2), 0);
     assert_eq!(end_due(&mut store, &mut timers, SECOND - 1), 0);
+
     assert_eq!((end_due(&mut store, &mut timers, SECOND), store.lease_count()), (1, 1));
     assert_eq!(timers.next(), Some(SECOND * 3 / 2));
     assert_eq!((end_due(&mut store, &mut timers, SECOND * 3 / 2), store.lease_count()), (1, 0));
@@ -98,10 +102,12 @@ fn a_renewal_that_the_leader_had_not_seen_saves_the_lease() {
     timers.update(&mut store, 0);
     let due = timers.take_due(SECOND);
     assert_eq!(due, [(1, 1), (2, 2)]);
+
     execute(&mut store, Action::RenewLease { lease: 1 });
     for (lease, renewed) in due {
         execute(&mut store, Action::EndLease { lease, renewed });
     }
+
     assert_eq!(execute(&mut store, acquire(1)), Answer::Acquired(6));
     assert_eq!(execute(&mut store, acquire(2)), Answer::LeaseNotFound);
 }
@@ -112,6 +118,7 @@ fn with_the_bug_expiry_ignores_renewal_a_renewed_lease_ends() {
     let action = Action::EndLease { lease: 1, renewed: 1 };
     let command = Command { session: 0, sequence: 0, acknowledged: 0, action };
     let expiry = Entry { term: 1, index: 4, payload: Payload::Command(command.encode()) };
+
     assert_eq!(store.is_outdated_expiry(&expiry), Some(false));
     execute(&mut store, Action::RenewLease { lease: 1 });
     assert_eq!(store.is_outdated_expiry(&expiry), Some(true));
@@ -167,10 +174,13 @@ fn a_write_guarded_by_an_old_token_does_nothing() {
             other => panic!("{other:?}"),
         }
     };
+
     execute(&mut store, acquire(1));
     assert!(write(&mut store, 3, "first"));
+
     execute(&mut store, Action::RevokeLease { lease: 1 });
     assert!(!write(&mut store, 3, "late"));
+
     assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(7));
     assert!(!write(&mut store, 3, "late") && write(&mut store, 7, "second"));
     assert_eq!(store.read(b"data"), Some(value("second")));
@@ -183,6 +193,7 @@ fn with_the_bug_release_ignores_token_a_lock_is_granted_twice() {
         execute(&mut store, acquire(1));
         let released = execute(&mut store, release(1));
         let second = execute(&mut store, acquire(2));
+
         let expected = if bugs.is_empty() {
             (Answer::Held(3), Answer::Held(3))
         } else {

@@ -176,6 +176,7 @@ impl Model {
             }
             Operation::Delete(key) => drop(self.keys.remove(key)),
         }
+
         Some(OperationResult::Done)
     }
 
@@ -246,6 +247,7 @@ impl Model {
             }
             Action::OpenSession => unreachable!("the generator draws no such action"),
         }
+
         Answer::Done
     }
 }
@@ -266,17 +268,20 @@ fn every_command_does_what_a_simple_model_does() {
         let mut store = Store::new(Bugs::NONE);
         let mut model = Model::default();
         let mut changes = Vec::new();
+
         for index in 1..=400 {
             let action = generator.action(&store);
             let before = model.clone();
             let expected = model.apply(index, &action);
             changes.extend(differences(index, &before, &model));
+
             let command = Command { session: 0, sequence: 0, acknowledged: 0, action };
             let bytes = command.encode();
             assert_eq!(Command::decode(&bytes).as_ref(), Some(&command));
             let answer = store.apply(index, &bytes).answer;
             assert_eq!(answer, expected, "seed {seed}, {command:?}");
             assert!(store.keys.map.iter().eq(model.keys.iter()), "seed {seed}, {command:?}");
+
             let range = KeyRange { start: generator.key(), end: generator.key() };
             let from = 1 + generator.below(index);
             let is_watched =

@@ -14,6 +14,7 @@ fn conditions_choose_the_operations_and_each_operation_sees_the_ones_before() {
     let read = || Operation::Read(value("a"));
     let operations =
         vec![read(), set("a", "1"), add.clone(), read(), Operation::Delete(value("b"))];
+
     let mut run = |conditions, index| {
         let answer = execute(&mut store, transaction(conditions, operations.clone(), vec![read()]));
         let Answer::Transaction(result) = answer else { panic!("{answer:?}") };
@@ -25,13 +26,16 @@ fn conditions_choose_the_operations_and_each_operation_sees_the_ones_before() {
         OperationResult::Value(Some(StoredValue { value, created, revision, lease: 0 }))
     };
     let done = || OperationResult::Done;
+
     let first = run(Vec::new(), 1);
     let none = OperationResult::Value(None);
     assert!(first.succeeded);
     assert_eq!(first.results, [none, done(), done(), stored("1+", 1, 1), done()]);
+
     let second = run(is("1"), 2);
     assert!(!second.succeeded);
     assert_eq!(second.results, [stored("1+", 1, 1)]);
+
     let third = run(is("1+"), 3);
     assert!(third.succeeded);
     assert_eq!(third.results[3], stored("1+", 1, 3));
@@ -45,6 +49,7 @@ fn a_transaction_with_an_impossible_operation_changes_nothing() {
     let value = value("1");
     execute(&mut store, Action::WriteWithLease { key, value: value.clone(), lease: 1 });
     let before = store.keys.clone();
+
     let unknown_lease = Operation::Write { key: value.clone(), value, lease: 9 };
     let huge = Operation::Append { key: Bytes::from("b"), value: vec![0; VALUE_MAX].into() };
     for (operation, answer) in [(unknown_lease, Answer::LeaseNotFound), (huge, Answer::TooLarge)] {
@@ -63,6 +68,7 @@ fn a_retried_transaction_gets_its_first_result() {
         let append = Operation::Append { key: value("a"), value: value("+") };
         transaction(vec![], vec![append, Operation::Read(value("a"))], vec![])
     };
+
     let first = apply(&mut store, 1, 1, add());
     execute(&mut store, transaction(vec![], vec![set("a", "other")], vec![]));
     let retried = apply(&mut store, 1, 1, add());
@@ -77,6 +83,7 @@ fn results_that_are_too_large_for_the_session_table_are_refused() {
     let reads = |count| vec![Operation::Read(value("a")); count];
     let query = |count| Transaction { then: reads(count), ..Transaction::default() };
     assert!(store.query(&query(2)).is_some() && store.query(&query(3)).is_none());
+
     let mut write = |count| {
         let operations = [reads(count), vec![set("b", "1")]].concat();
         execute(&mut store, transaction(vec![], operations, vec![]))
@@ -96,6 +103,7 @@ fn a_range_is_read_in_order_up_to_its_limit() {
         let RangeResult { entries, more } = store.range(&RangeRead { range, limit });
         (entries.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), more)
     };
+
     assert_eq!(read("b", "d", 0), (vec![value("b"), value("c")], false));
     assert_eq!(read("b", "", 2), (vec![value("b"), value("c")], true));
     assert_eq!(read("b", "", 3), (vec![value("b"), value("c"), value("d")], false));
@@ -110,21 +118,25 @@ fn commands_of_earlier_versions_leave_no_revisions() {
     let command = |kind, fields: &[&str]| {
         [vec![kind], vec![0; 24], fields.iter().flat_map(|text| field(text)).collect()].concat()
     };
+
     let mut store = Store::new(Bugs::NONE);
     execute(&mut store, Action::Write { key: value("new"), value: value("1") });
     let answers = [
+        // Kind 1 writes, and 3 compares and sets. Kind 4 sets only an absent key, and 2 deletes.
         (command(1, &["a", "1"]), Answer::Done),
         (command(3, &["a", "1", "2"]), Answer::Swapped),
         (command(4, &["a", "3"]), Answer::Mismatch),
         (command(4, &["b", "3"]), Answer::Swapped),
         (command(2, &["b"]), Answer::Done),
     ];
+
     for (index, (command, answer)) in (2..).zip(answers) {
         assert_eq!(store.apply(index, &command).answer, answer);
     }
     assert_eq!(store.get(b"a"), Some(&StoredValue { value: value("2"), ..StoredValue::default() }));
     assert_eq!(store.get(b"b"), None);
     assert_eq!(store.changes(6, &all_keys()), Err(TooOld { oldest: 7 }));
+
     execute(&mut store, Action::Write { key: value("a"), value: value("4") });
     assert_eq!(store.get(b"a").map(|stored| (stored.created, stored.revision)), Some((0, 7)));
     assert_eq!(watch(&mut store, 7, &all_keys()).len(), 1);
@@ -138,6 +150,7 @@ fn with_the_bug_transaction_in_halves_a_reader_sees_half_of_it() {
         let second = bugs.is_empty().then(|| value("1"));
         assert_eq!(read_both(&store), (Some(value("1")), second));
         assert_eq!(triggered(&mut store, Bug::TransactionInHalves), usize::from(!bugs.is_empty()));
+
         execute(&mut store, write("later"));
         assert_eq!(read_both(&store), (Some(value("1")), Some(value("1"))));
     }
@@ -157,6 +170,7 @@ fn with_the_bug_transaction_at_leader_a_condition_holds_that_no_longer_does() {
             };
             execute(&mut store, Action::Transaction { transaction: Box::new(transaction), decided })
         });
+
         let succeeded = both.map(|answer| match answer {
             Answer::Transaction(result) => result.succeeded,
             other => panic!("{other:?}"),

@@ -42,6 +42,7 @@ fn a_watch_that_starts_too_early_is_refused_with_the_oldest_revision() {
     for _ in 0..20_000 {
         execute(&mut store, Action::Write { key: value("k"), value: vec![1; 1000].into() });
     }
+
     let oldest = oldest(&mut store);
     assert!((15_500..16_500).contains(&oldest), "{oldest}");
     assert_eq!(revisions(&watch(&mut store, oldest, &all_keys())), Vec::from_iter(oldest..=20_000));

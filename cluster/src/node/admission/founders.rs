@@ -135,6 +135,7 @@ pub(crate) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
         }
         return Ok(if has_identity { Stored::OnlyIdentity } else { Stored::Nothing });
     };
+
     let place = disk.place();
     if theirs != cluster {
         return Err(NodeError::Config(format!(
@@ -142,6 +143,7 @@ pub(crate) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
              and `--data`"
         )));
     }
+
     // The founders are written last, so the other files have existed. A node that kept its identity
     // and lost its log would vote again, and no other node could tell.
     let has_log = names.iter().any(|name| wal::is_segment(name));
@@ -150,6 +152,7 @@ pub(crate) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
         let message = format!("{missing} is missing, although a node has run here");
         return Err(WalError::Damaged { file: place, offset: 0, message }.into());
     }
+
     Ok(Stored::Founders(ids.into_iter().collect()))
 }
 
@@ -229,12 +232,14 @@ pub(crate) fn store_if_new(
     if matches!(stored, Stored::Founders(_)) {
         return Ok(());
     }
+
     let must_store = match founders {
         Founders::Known(_) => true,
         Founders::Assumed(_) => false,
         // A node without data that joins a cluster stores an empty list.
         Founders::Unknown => is_blank(recovered),
     };
+
     if must_store && let Err(error) = save(disk, config.cluster, &founders.voters()) {
         let message = format!("cannot store the founders in {}: {error}", disk.place());
         if is_blank(recovered) {
@@ -244,6 +249,7 @@ pub(crate) fn store_if_new(
         // same founders.
         warning!("{message}");
     }
+
     Ok(())
 }
 
@@ -339,6 +345,7 @@ fn compare(
     if agrees {
         return Ok(None);
     }
+
     let alternative = advice_if_flags_are_right(recovered, members.len());
     if members.is_empty() {
         let problem = "belongs to a node that joins a cluster: start it with `--join`";
@@ -347,6 +354,7 @@ fn compare(
         }
         return Ok(Some(format!("{problem}. The node waits for a leader")));
     }
+
     // `--join` does no harm to a founder that needs other nodes for a majority. A sole founder would
     // acknowledge writes that the operator expects in another cluster.
     let is_harmless_join = config.join && founder_ids.len() != 1;
@@ -361,6 +369,7 @@ fn compare(
             list(&founder_ids)
         ));
     }
+
     Ok(Some(format!(
         "belongs to a cluster of {}, and these are the members whatever the flags say: give a \
          `--peer` for each other member, and no `--join`",

@@ -132,18 +132,21 @@ impl Greeting {
             return Err(Refusal::Misdirected { cluster: caller.cluster, from, to: caller.to });
         }
         caller.check_founders(id, self.founders.as_ref())?;
+
         // `None` unless both nodes know an identity for the id.
         let same_identity =
             |id: &NodeId| Some(self.identities.get(id)? == caller.identities.get(id)?);
         if same_identity(&id) == Some(false) {
             return Err(Refusal::OtherDirectory { node: id, by: from });
         }
+
         // If this node founded a cluster alone, every other member learned the founders from it. So a
         // caller that knows neither the founders nor this node belongs to another cluster.
         let has_only_run_alone = self.founders == Some([id].into()) && self.identities.len() == 1;
         if has_only_run_alone && caller.founders.is_none() && same_identity(&id).is_none() {
             return Err(Refusal::FoundedAlone { caller: from, callee: id });
         }
+
         // A node without data takes over the caller's identities instead of comparing them.
         if self.defers_to(caller) {
             return Ok(());
@@ -151,6 +154,7 @@ impl Greeting {
         if same_identity(&from) == Some(false) {
             return Err(Refusal::OtherDirectory { node: from, by: id });
         }
+
         // Two nodes that have never met can compare the other members. One difference proves
         // nothing if they agree elsewhere, because an id may have been used again.
         let comparisons: Vec<bool> = self.identities.keys().filter_map(same_identity).collect();
@@ -158,6 +162,7 @@ impl Greeting {
         if self.stage != Stage::Blank && all_differ {
             return Err(Refusal::OtherMembers { caller: from, callee: id });
         }
+
         Ok(())
     }
 
@@ -203,6 +208,7 @@ mod tests {
             let callee = Greeting { has_shards: ours, ..node(2, Blank, &[(2, 20)]) };
             callee.check(&Greeting { has_shards: theirs, ..node(1, Active, &[(1, 10)]) })
         };
+
         let refusal = |with, without| Err(Refusal::OtherShards { with, without });
         assert_eq!(check(Some(true), Some(false)), refusal(2, 1));
         assert_eq!(check(Some(false), Some(true)), refusal(1, 2));

@@ -172,10 +172,12 @@ impl Inner {
             }
             known.identities.clone()
         };
+
         identities.insert(id, identity);
         if let Err(error) = save(&*self.disk, self.own, &identities) {
             warning!("the identity of node {id} will be lost at a restart: {error}");
         }
+
         {
             let mut known = self.known();
             // The node may have left the configuration while the file was written. Its identity
@@ -185,6 +187,7 @@ impl Inner {
                 return true;
             }
         }
+
         self.write_known();
         true
     }
@@ -235,6 +238,7 @@ mod tests {
         identities.set_configuration(&Configuration::of([1, 2, 3]));
         assert!(identities.accepts(2, 77).await);
         assert!(identities.accepts(2, 77).await && !identities.accepts(2, 78).await);
+
         disk.crash();
         let identities = open(&disk);
         assert_eq!(identities.own(), own);
@@ -251,6 +255,7 @@ mod tests {
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(9, 1).await && identities.accepts(9, 2).await);
         assert!(identities.accepts(2, 77).await);
+
         identities.set_configuration(&Configuration::of([1]));
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(2, 78).await, "the id was free");
@@ -274,6 +279,7 @@ mod tests {
         let identities = open(&disk);
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(2, 77).await);
+
         identities.set_configuration(&Configuration::of([1]));
         identities.set_configuration(&Configuration::of([1, 2]));
         // Wait for the file without calling `accepts`, which would store the identity of the new
@@ -289,6 +295,7 @@ mod tests {
         let disk = MemoryDisk::new();
         let identities = open(&disk);
         identities.set_configuration(&Configuration::of([1, 2]));
+
         disk.stall(true);
         let admitting = tokio::spawn({
             let identities = identities.clone();
@@ -297,6 +304,7 @@ mod tests {
         let is_written = || disk.names().unwrap().iter().any(|name| name == "identity.tmp");
         until(is_written).await;
         assert!(is_written());
+
         identities.set_configuration(&Configuration::of([1]));
         disk.stall(false);
         assert!(admitting.await.unwrap(), "who is no member is believed");

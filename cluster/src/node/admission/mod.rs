@@ -78,6 +78,7 @@ impl Admission {
         let stage = Mutex::new(Stage::Active);
         let logged = Mutex::default();
         let has_shards = options.shards > 0;
+
         let inner = Inner {
             id,
             cluster,

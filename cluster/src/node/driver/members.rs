@@ -90,6 +90,7 @@ impl Driver {
             configuration if configuration.learners.contains(&id) => MemberKind::Learner,
             _ => MemberKind::Leaving,
         };
+
         if id == raft.id() {
             return MemberStatus {
                 id,
@@ -102,6 +103,7 @@ impl Driver {
                 silent_ms: Some(0),
             };
         }
+
         let text = |address: Option<SocketAddr>| address.map_or(String::new(), |a| a.to_string());
         let stored = raft.matched().get(&id).copied().unwrap_or(0);
         let silent = roster.heard.get(&id).map(|heard| heard.elapsed().as_millis());

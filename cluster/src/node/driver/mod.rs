@@ -167,15 +167,18 @@ impl Driver {
         let mut progress = self.wal.progress();
         let mut messages = Vec::new();
         let mut requests = Vec::new();
+
         self.raft.start(&mut self.effects);
         let mut result = self.carry_out();
         let mut timer = pin!(sleep_until(self.next_wake()));
+
         while result.is_ok() && !self.is_shut_down() {
             // Moving the timer can cost a system call, and waking too early does no harm.
             let wake = self.next_wake();
             if timer.is_elapsed() || wake < timer.deadline() {
                 timer.as_mut().reset(wake);
             }
+
             tokio::select! {
                 () = &mut stop, if self.shutdown == Shutdown::NotRequested => {
                     result = self.start_shutdown();
@@ -204,11 +207,13 @@ impl Driver {
                     result = self.step(Event::ApplyMore);
                 }
             }
+
             take_ready(&mut inputs.messages, &mut messages);
             take_ready(&mut inputs.requests, &mut requests);
             result =
                 result.and_then(|()| self.run_once(&mut progress, &mut messages, &mut requests));
         }
+
         let storage_failed = matches!(result, Err(NodeError::Storage(_)));
         self.responder.stop(self.raft.term(), storage_failed);
         result
@@ -261,18 +266,21 @@ impl Driver {
         if let Some(message) = failed {
             return Err(NodeError::Storage(message));
         }
+
         self.update_disk_full(full);
         if durable > self.durable {
             self.durable = durable;
             self.hard_states.confirm(durable);
             self.step(Event::Durable { ticket: durable })?;
         }
+
         let now = Instant::now();
         self.transport.disconnect_idle(now);
         self.relays.set_clock(now);
         while let Some(timer) = self.timers.take_due(now) {
             self.step(Event::Timeout(timer))?;
         }
+
         self.receive_relayed(now)?;
         for message in messages.drain(..) {
             self.relays.layer.observe(&message);
@@ -280,6 +288,7 @@ impl Driver {
         }
         self.submit_requests(requests)?;
         self.end_leases()?;
+
         let now = Instant::now();
         self.responder.expire(now, self.raft.term());
         self.update_watches(now);
@@ -342,6 +351,7 @@ impl Driver {
         let mut reads = Vec::new();
         let mut lease_reads = Vec::new();
         let mut proposals = Vec::new();
+
         for mut request in requests.drain(..) {
             let term = self.raft.term();
             let refusal = self.refusal(&request.kind);
@@ -349,6 +359,7 @@ impl Driver {
                 request.reply.send(Reply::error(term, error));
                 continue;
             }
+
             // `decide_early`, `reads_range_locally` and `skips_write` act only for deliberate
             // bugs.
             self.decide_early(&mut request.kind);
@@ -380,6 +391,7 @@ impl Driver {
                 }
             }
         }
+
         if !proposals.is_empty() {
             self.step(Event::Propose(proposals))?;
         }
@@ -501,6 +513,7 @@ impl Driver {
                 }
             }
         }
+
         self.effects = effects;
         for (bug, mark) in self.responder.store.take_marks() {
             self.mark(bug, mark);

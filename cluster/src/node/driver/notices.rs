@@ -74,10 +74,12 @@ impl Driver {
                  a new one on empty directories"
             )));
         }
+
         let is_blank = self.raft.term() == 0;
         if !is_blank {
             return Ok(());
         }
+
         if self.raft.configuration().members() == [id].into() {
             return Err(NodeError::Config(format!(
                 "node {id} would found a new cluster alone, but node {from} calls it as a member of \
@@ -85,6 +87,7 @@ impl Driver {
                  member, or on another address. Delete the new data directory: it holds no data"
             )));
         }
+
         if mismatch == Mismatch::Directory && trusts_caller {
             return Err(NodeError::Stranger { id, leader: from });
         }

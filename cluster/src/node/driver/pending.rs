@@ -192,10 +192,12 @@ mod tests {
         let second = pending.add(request(RequestKind::open_session(), later));
         pending.appended(first, Position { term: 1, index: 5 });
         pending.appended(second, Position { term: 2, index: 5 });
+
         assert_eq!(pending.next_deadline(), Some(now));
         assert_eq!(pending.take_expired(now).len(), 1);
         assert!(pending.take(read).is_none());
         assert!(pending.take_applied(4).is_none());
+
         let terms: Vec<_> =
             std::iter::from_fn(|| pending.take_applied(5)).map(|(term, _)| term).collect();
         assert_eq!(terms, [1, 2]);
@@ -209,6 +211,7 @@ mod tests {
         pending.add(request(RequestKind::Read(Query::Key(Bytes::new())), now));
         let tag = pending.add(request(RequestKind::open_session(), now));
         pending.appended(tag, Position { term: 1, index: 1 });
+
         assert_eq!(pending.take_proposals().len(), 1);
         assert!(pending.take_applied(1).is_none());
         assert_eq!(pending.take_all().len(), 1);
@@ -226,6 +229,7 @@ mod tests {
             PendingRequests::slot(new),
             "the slot is used again"
         );
+
         pending.appended(old, Position { term: 1, index: 1 });
         assert!(pending.take_applied(1).is_none() && pending.take(old).is_none());
         assert_eq!(pending.take_expired(now).len(), 0, "the old deadline is nobody's");
@@ -238,11 +242,13 @@ mod tests {
         let mut pending = PendingRequests::default();
         let stays = pending.add(request(RequestKind::open_session(), deadline));
         pending.appended(stays, Position { term: 1, index: 1 });
+
         for index in 2..10_000 {
             let tag = pending.add(request(RequestKind::open_session(), deadline));
             pending.appended(tag, Position { term: 1, index });
             assert!(pending.take(tag).is_some());
         }
+
         assert_eq!((pending.slots.len(), pending.appended.len()), (2, 1));
         assert!(
             pending.deadlines.len() <= FINISHED_DEADLINES_MAX + 4,

@@ -41,6 +41,7 @@ impl Driver {
             && raft.applied() >= raft.configured_at()
             && !raft.configuration().is_joint();
         let silent = if directs { self.silent_voters() } else { Voters::new() };
+
         let Some(link) = &mut self.shards else {
             // With shards, the map is the only key of the ordinary group.
             if store.key_count() == 1 && store.get(&MAP_KEY).is_some() {
@@ -49,11 +50,13 @@ impl Driver {
             }
             return Ok(());
         };
+
         let stored = store.read(&MAP_KEY);
         if stored.is_none() && store.key_count() > 0 {
             let message = "this cluster has keys, but no shards: start the node without `--shards`";
             return Err(NodeError::Config(message.to_owned()));
         }
+
         let voters = &raft.configuration().voters;
         if self.role != Role::Leader {
             link.proposed = None;
@@ -64,6 +67,7 @@ impl Driver {
             view.last_index = last_index;
             false
         });
+
         let is_current = |view: &MapView| {
             (&view.stored, &view.voters, &view.silent, view.directs)
                 == (&stored, voters, &silent, directs)
@@ -82,6 +86,7 @@ impl Driver {
                 last_index,
             });
         }
+
         Ok(())
     }
 
@@ -94,6 +99,7 @@ impl Driver {
         if self.role != Role::Leader {
             return None;
         }
+
         let link = self.shards.as_ref()?;
         let voters = &self.raft.configuration().voters;
         let next_voters: Voters = match kind {
@@ -116,6 +122,7 @@ impl Driver {
                 return refusal;
             }
         };
+
         self.refusal_of_any_shard(link, &next_voters)
     }
 
@@ -183,6 +190,7 @@ fn remedy_for_lost_majority(
         let remedy = format!("keep all its nodes running, and {}", advice_to_wait(removed));
         return (Reason::ChangePending, remedy);
     }
+
     if shard.has_majority(|id| next.contains(id)) {
         // Enough nodes would remain, but some of them are down.
         let down = shard.nodes_in(silent);
@@ -196,6 +204,7 @@ fn remedy_for_lost_majority(
         };
         return (Reason::ChangePending, remedy);
     }
+
     let remedy = if shard.nodes.len() > 2 {
         "remove one node at a time"
     } else {
@@ -219,13 +228,20 @@ mod tests {
             let next = &voters - &set(leaving);
             refusal_of_voters(&map.shards[0], &voters, &next, &set(silent)).map(|e| e.message)
         };
+
         assert_eq!(refusal(&[1, 2, 3], &[2], &[2, 4]), None);
         assert_eq!(refusal(&[1, 2, 3], &[4], &[2, 3]), None);
+
         for (nodes, leaving, silent, advice) in [
+            // Only node 1 would be left to answer.
             (&[1, 2, 3][..], &[3][..], &[2][..], "first run `harness client members remove 2`"),
+            // Two of the three nodes are down.
             (&[1, 2, 3], &[3], &[2, 3], "nodes [2, 3] do not answer"),
+            // Node 9 was removed, but the shard still lists it.
             (&[1, 2, 9], &[2], &[], "no longer lists node 9"),
+            // Two of the three nodes would leave at once.
             (&[1, 2, 3], &[2, 3], &[], "one node at a time"),
+            // A majority of two nodes is both of them.
             (&[1, 2], &[2], &[], "three voters"),
         ] {
             let message = refusal(nodes, leaving, silent).unwrap();

@@ -186,10 +186,12 @@ impl Snapshots {
         let index = least.last.index;
         let events = self.events.clone();
         let address = self.addresses.get(to);
+
         // `transfer` fills in the fields that describe the file.
         let cluster = self.cluster;
         let from = self.id;
         let offer = SnapshotOffer { cluster, from, to, term, ..SnapshotOffer::default() };
+
         let files = self.files.clone();
         let limiter = self.limiter.clone();
         let chunk_size = self.chunk_size;
@@ -201,6 +203,7 @@ impl Snapshots {
                 }
                 None => Err("its address is not known".to_owned()),
             };
+
             let event = match sent {
                 Ok(last) => {
                     info!("sent a snapshot up to {last} to node {to}");
@@ -259,6 +262,7 @@ impl Driver {
         if !self.snapshots.is_due() {
             return;
         }
+
         // Count the deliberate bugs that affect this snapshot.
         let bugs = self.responder.bugs;
         let has_sessions = self.responder.store.sessions().open_count() > 0;
@@ -273,6 +277,7 @@ impl Driver {
                 self.reach(bug, triggered);
             }
         }
+
         let mut snapshot = self.raft.snapshot_at_applied();
         // A node that joins has no configuration before the first change. The founders were the
         // members then.
@@ -295,6 +300,7 @@ impl Driver {
                 for request in self.snapshots.started_requests.drain(..) {
                     drop(request.send(answer.clone()));
                 }
+
                 match result {
                     Ok(bytes) => {
                         status.taken += 1;
@@ -361,6 +367,7 @@ pub(crate) async fn transfer(
     let Offer { last, size, crc } = file;
     let place = proto::Position { term: last.term, index: last.index };
     let offer = SnapshotOffer { last: Some(place), size, crc, ..offer };
+
     let mut client = PeerClient::new(channel);
     let offering = client.offer_snapshot(greeting.call(offer));
     let in_time = timeout(TRANSFER_TIMEOUT, offering).await.map_err(|_| "it took too long")?;
@@ -369,15 +376,18 @@ pub(crate) async fn transfer(
     if !wanted {
         return Err("it is receiving another one".to_owned());
     }
+
     tap::snapshot(Step::Sent, offer.from, offer.to, offer.term, last);
     let reader = files.open(&file, offset).map_err(|error| error.to_string())?;
     // Allow four times as long as the file takes at the rate limit.
     let time_limit = TRANSFER_TIMEOUT + Duration::from_secs(4 * size / limiter.rate.max(1));
+
     let (chunks, stream) = mpsc::channel(CHUNKS_AHEAD);
     // The thread stops at the latest when the stream that receives its chunks is dropped.
     let reading = tokio::task::spawn_blocking(move || {
         read(reader, offer, offset, chunk_size, &limiter, &chunks)
     });
+
     let call = async { client.install_snapshot(greeting.call(ReceiverStream::new(stream))).await };
     let installed = timeout(time_limit, call).await.map_err(|_| "it took too long")?;
     let Err(status) = installed else { return Ok(last) };
@@ -404,17 +414,20 @@ fn read(
     let started_at = Instant::now();
     let first_offset = offset;
     let mut offer = Some(offer);
+
     loop {
         let mut bytes = Vec::with_capacity(chunk_size);
         (&mut reader).take(chunk_size as u64).read_to_end(&mut bytes)?;
         if bytes.is_empty() && offer.is_none() {
             return Ok(());
         }
+
         let length = bytes.len() as u64;
         let chunk = SnapshotChunk { offer: offer.take(), offset, bytes: Bytes::from(bytes) };
         if chunks.blocking_send(chunk).is_err() {
             return Ok(());
         }
+
         offset += length;
         limiter.wait(started_at, offset - first_offset)?;
     }

@@ -131,6 +131,7 @@ mod tests {
         let mut elsewhere = three.clone();
         elsewhere.addresses.insert(1, "127.0.0.1:4001".into());
         assert_eq!(digest(&elsewhere), digest(&three));
+
         let learner = Configuration { learners: [3].into(), ..Configuration::of([1, 2]) };
         let leaving = Configuration { outgoing: [3].into(), ..Configuration::of([1, 2]) };
         assert!(digest(&learner) != digest(&three) && digest(&learner) != digest(&leaving));
@@ -145,6 +146,7 @@ mod tests {
             states.add(StateRequest { at, reply });
             answer
         };
+
         let mut second = ask(2);
         let mut third = ask(3);
         let mut skipped = ask(5);
@@ -152,6 +154,7 @@ mod tests {
             store.skip(index);
             states.applied(&store);
         }
+
         assert_eq!(second.try_recv().unwrap().store.applied(), 2);
         assert_eq!(third.try_recv().unwrap().store.applied(), 3);
         assert!(skipped.try_recv().is_err(), "the node never had that state");
@@ -166,6 +169,7 @@ mod tests {
             state.store.apply(state.store.applied() + 1, &command.encode());
             state.content().map(|content| content.entries.len())
         };
+
         assert_eq!(write("a", 10), Some(1));
         assert_eq!(write("b", CONTENT_MAX - 12), Some(2));
         assert_eq!(write("c", 0), None);

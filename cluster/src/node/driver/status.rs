@@ -31,6 +31,7 @@ impl Driver {
         let metrics = self.wal.metrics();
         let load = |value: &AtomicU64| value.load(Ordering::Relaxed);
         let sessions = self.responder.store.sessions();
+
         StatusResponse {
             id: raft.id(),
             role: role.into(),

@@ -99,9 +99,11 @@ mod tests {
         for timer in ALL {
             timers.set(timer, now);
         }
+
         let later = now + Duration::from_secs(60);
         let fired: Vec<_> = std::iter::from_fn(|| timers.take_due(later)).collect();
         assert_eq!(fired, ALL);
+
         timers.set(Timer::Election, now);
         timers.stop(Timer::Election);
         assert_eq!(timers.next(), None);

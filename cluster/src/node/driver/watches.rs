@@ -51,12 +51,14 @@ impl Watches {
         if request.reply.is_closed() {
             return None;
         }
+
         // `from` is 0 for a watch that starts now. It first learns the current revision.
         if request.from == 0 {
             let batch = ChangeBatch { revision: applied, changes: Vec::new() };
             request.reply.send(Ok(batch)).ok();
             return None;
         }
+
         let result = match store.changes(request.from, &request.range) {
             Ok(batch) if batch.changes.is_empty() => {
                 // This node may lag behind the revision that the client already knows.

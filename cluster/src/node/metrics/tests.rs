@@ -53,10 +53,12 @@ impl Node {
         config.segment_size = 1 << 16;
         change(&mut config);
         let options = Options { listen_metrics: Some(config.listen_client), ..Options::default() };
+
         let disk = MemoryDisk::new();
         let (stop, stopped) = oneshot::channel::<()>();
         let shared = Arc::new(disk.clone());
         let (ready, addresses) = mpsc::channel();
+
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -70,6 +72,7 @@ impl Node {
                 serve_with(config, options, shared, listeners.unwrap(), ready, stop).await.unwrap();
             });
         });
+
         let addresses = addresses.recv_timeout(PATIENCE).unwrap();
         Node { addresses, disk, running: Some((stop, thread)) }
     }
@@ -142,16 +145,19 @@ async fn requests_and_state_are_reported_and_documented() {
     for request in requests.clone() {
         node.execute(request).await;
     }
+
     let calls = requests.map(|request| Some(session_request::Call::Execute(request)));
     let calls = tokio_stream::iter(calls.map(|call| SessionRequest { id: 1, call }));
     let mut client = KvClient::connect(node.url()).await.unwrap();
     let mut answers = client.session(calls).await.unwrap().into_inner();
     while answers.message().await.unwrap().is_some() {}
+
     let mut admin = AdminClient::connect(node.url()).await.unwrap();
     admin.take_snapshot(TakeSnapshotRequest {}).await.unwrap();
 
     let text = node.until("/metrics", |text| value(text, "snapshot_bytes") > Some(0.0)).await;
     for (series, expected) in [
+        // Each request was sent twice: alone, and in a session.
         ("role{role=\"leader\"}", 1.0),
         ("role{role=\"follower\"}", 0.0),
         ("request_duration_seconds_count{kind=\"write\"}", 4.0),
@@ -162,9 +168,11 @@ async fn requests_and_state_are_reported_and_documented() {
     ] {
         assert_eq!(value(&text, series), Some(expected), "{series} in {text}");
     }
+
     for series in ["leader_changes_total", "log_sync_duration_seconds_count", "disk_size_bytes"] {
         assert!(value(&text, series) >= Some(1.0), "{series} in {text}");
     }
+
     let page = include_str!("../../../../docs/store/metrics.md");
     for name in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
         assert!(page.contains(&format!("`{name}`")), "docs/store/metrics.md lacks {name}");
@@ -201,9 +209,11 @@ async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
         let _ = released.lock().unwrap().recv_timeout(PATIENCE);
         measured
     });
+
     let nothing = DiskUsage::default();
     assert_eq!(tokio::join!(probe.usage(), probe.usage()), (nothing, nothing));
     assert!(calls.load(Ordering::Relaxed) <= 1);
+
     drop(release);
     timeout(PATIENCE, async { while probe.usage().await != measured {} }).await.unwrap();
 }
@@ -215,6 +225,7 @@ async fn a_node_is_ready_only_as_a_member_that_has_caught_up() {
     let learner = Node::start(2, |config| config.join = true);
     let answer = learner.get("/ready").await;
     assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("2 is not a member"), "{answer}");
+
     let add = AddLearner { id: 2, address: learner.addresses.peer.to_string() };
     let change = Some(change_request::Change::AddLearner(add));
     let mut admin = AdminClient::connect(leader.url()).await.unwrap();

@@ -130,6 +130,7 @@ impl BackupService {
             while send_entries(responses, feed).await? {
                 last_sent_at = Instant::now();
             }
+
             if last_sent_at.elapsed() >= SILENCE_MAX {
                 // A node that is cut off, or cannot write, gets no entries either. So it first proves that
                 // it has applied the current revision. If that fails, its client asks another node.
@@ -150,6 +151,7 @@ impl BackupService {
     ) -> Result<mpsc::Receiver<Part>, Error> {
         let busy = |_| not_applied(Reason::Overloaded, "too many backups are running");
         let permit = Arc::clone(&self.copies).try_acquire_owned().map_err(busy)?;
+
         let at_least = if self.driver.bugs.has_layer(LayerBug::BackupFromAnyNode) {
             // Implements the bug `backup-from-any-node`: the node copies what it has applied.
             self.tell(BackupInput::Mark(LayerBug::BackupFromAnyNode, true)).await?;
@@ -162,6 +164,7 @@ impl BackupService {
         if self.driver.bugs.has_layer(LayerBug::BackupTorn) {
             self.tear(&mut store).await?;
         }
+
         let DriverHandle { id, cluster, ref admission, .. } = self.driver;
         let head = BackupHead {
             cluster,
@@ -173,6 +176,7 @@ impl BackupService {
             // `encode` fills this in.
             size: 0,
         };
+
         let (sender, parts) = mpsc::channel(1);
         // The thread is not taken from the runtime's pool, because it cannot raise its priority again.
         let thread = std::thread::Builder::new().name("backup".to_owned());
@@ -293,6 +297,7 @@ fn encode(
     // the thread keeps its priority.
     unsafe { nix::libc::nice(NICENESS) };
     parts.blocking_send(Part::Head(BackupHead { size: store.export_size(), ..head })).ok()?;
+
     let limiter = RateLimiter { rate: RATE, stop: Arc::default() };
     let mut crc = 0;
     let mut window_start = std::time::Instant::now();
@@ -308,5 +313,6 @@ fn encode(
             window_bytes = 0;
         }
     }
+
     parts.blocking_send(Part::End(crc)).ok()
 }

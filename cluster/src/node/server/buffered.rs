@@ -139,6 +139,7 @@ mod tests {
             buffered.flush().await.unwrap();
         }
         assert_eq!(buffered.connection.writes, [&b"abc!"[..], &b"de!"[..]]);
+
         buffered.flush().await.unwrap();
         assert_eq!(buffered.connection.writes.len(), 2, "nothing is written when nothing waits");
         assert!(!buffered.is_write_vectored(), "or HTTP/2 would flush after each small message");
@@ -155,6 +156,7 @@ mod tests {
             assert!(buffered.buffer.len() <= BUFFER_SIZE);
             all.extend(bytes);
         }
+
         buffered.shutdown().await.unwrap();
         assert!(buffered.connection.is_shut && buffered.buffer.is_empty());
         assert!(buffered.connection.writes.concat() == all, "bytes were lost, or changed places");

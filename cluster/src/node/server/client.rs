@@ -43,6 +43,7 @@ impl ClientService {
         let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
         let to_forward = request.forward.then(|| request.clone());
         let reply = self.driver.execute(request, deadline).await;
+
         let leader = reply.other_leader();
         let local = reply.into_response(self.driver.id);
         let mut answer = match (leader, to_forward) {
@@ -53,6 +54,7 @@ impl ClientService {
             }
             _ => local,
         };
+
         // Implements the bug `archive-stops-early`, on the empty transaction with which an archive
         // asks for the current revision.
         if self.driver.bugs.has_layer(LayerBug::ArchiveStopsEarly)
@@ -62,6 +64,7 @@ impl ClientService {
         {
             Box::pin(stop_archive_early(&self.driver, &mut result.revision)).await;
         }
+
         self.driver.metrics.record(arrival, &answer);
         answer
     }
@@ -147,9 +150,11 @@ impl Admin for ClientService {
         let busy = || Status::resource_exhausted("too many state requests are running");
         let permit = Arc::clone(&self.driver.state_readers).try_acquire_owned();
         let permit = permit.map_err(|_| busy())?;
+
         let (reply, answer) = oneshot::channel();
         let at = call.into_inner().at;
         self.driver.state.try_send(StateRequest { at, reply }).map_err(|_| busy())?;
+
         let missing = |_| match at {
             0 => Status::unavailable(STOPPING),
             _ => Status::unavailable("the node does not have the state after that entry"),
@@ -158,6 +163,7 @@ impl Admin for ClientService {
         let in_time = tokio::time::timeout(DEADLINE_MAX, answer).await.map_err(late)?;
         let id = self.driver.id;
         let state = in_time.map_err(missing)?;
+
         let digesting = tokio::task::spawn_blocking(move || {
             // The thread continues even if the caller is gone, so it keeps the permit until it
             // ends.

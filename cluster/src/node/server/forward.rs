@@ -138,12 +138,14 @@ impl Forwarder {
         let link = link.ok_or_else(|| {
             ForwardError::Refused(format!("no address of node {leader} is known"))
         })?;
+
         let connected = timeout_at(deadline, link.client()).await;
         let late = |_| ForwardError::Refused(format!("no connection to node {leader} in time"));
         let refused =
             |error| ForwardError::Refused(format!("no connection to node {leader}: {error}"));
         let in_time = connected.map_err(late)?;
         let mut client = in_time.map_err(refused)?;
+
         let cluster = self.cluster;
         let from = self.id;
         let request = ForwardRequest { cluster, from, to: leader, request: Some(request) };

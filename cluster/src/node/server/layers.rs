@@ -33,16 +33,19 @@ impl Layers for LayersService {
         let greeting = self.driver.admit(&metadata).await?;
         let greeting =
             greeting.ok_or_else(|| Status::invalid_argument("the call has no greeting"))?;
+
         let admission = &self.driver.admission;
         while let Some(Frame { cluster, from, to, identity, content }) = stream.message().await? {
             if (cluster, from, to) != (self.driver.cluster, greeting.from, self.driver.id) {
                 return Err(Status::invalid_argument("this frame is for another node or cluster"));
             }
             admission.hear(&greeting, /* is_from_leader */ false).await?;
+
             // Drop the frames of a node that has lost its data directory. `Peer.Raft` logs the warning.
             if !admission.identities().accepts(from, identity).await {
                 continue;
             }
+
             let (queue, bytes) = match content {
                 Some(Content::Shards(bytes)) => (&self.queues.shards, bytes),
                 Some(Content::Relay(bytes)) => (&self.queues.relay, bytes),
@@ -52,6 +55,7 @@ impl Layers for LayersService {
                 queue.send((from, bytes)).await.ok();
             }
         }
+
         Ok(Answer::new(Closed {}))
     }
 }

@@ -148,6 +148,7 @@ impl DriverHandle {
         let (snapshot_request_sender, snapshot_requests) = mpsc::channel(SNAPSHOT_REQUEST_QUEUE);
         let (watch_sender, watches) = mpsc::channel(WATCH_QUEUE);
         let (backup_sender, backups) = mpsc::channel(backup::STREAMS_MAX);
+
         // The driver publishes its current term here, for the services to read.
         let term = Arc::new(AtomicU64::new(0));
         let driver = DriverHandle {
@@ -177,6 +178,7 @@ impl DriverHandle {
             bugs: config.bugs,
             shards: None,
         };
+
         (
             driver,
             Inputs {

@@ -39,6 +39,7 @@ impl Peer for PeerService {
         let mut client_address = address(CLIENT_ADDRESS);
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
+
         let DriverHandle { id, cluster, addresses, admission, notices, .. } = &self.driver;
         let mut has_warned = false;
         while let Some(envelope) = stream.message().await? {
@@ -56,6 +57,7 @@ impl Peer for PeerService {
                     continue;
                 }
             };
+
             if let Some(greeting) = &greeting {
                 admission.hear(greeting, is_from_leader(&received)).await?;
             }
@@ -70,9 +72,11 @@ impl Peer for PeerService {
                 notices.try_send(Notice::IdentityMismatch { from, identity }).ok();
                 continue;
             }
+
             if is_first_contact {
                 notices.send(Notice::FirstContact { from }).await.ok();
             }
+
             // The sender's addresses are recorded once, with its first accepted message.
             if let Some(address) = peer_address.take() {
                 addresses.report(from, address);
@@ -80,6 +84,7 @@ impl Peer for PeerService {
             if let Some(address) = client_address.take() {
                 addresses.report_client(from, address);
             }
+
             let stopping = || Status::unavailable(STOPPING);
             match received {
                 Received::Message(message) => {
@@ -94,6 +99,7 @@ impl Peer for PeerService {
                 }
             }
         }
+
         Ok(Answer::new(Closed {}))
     }
 

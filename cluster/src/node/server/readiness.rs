@@ -38,9 +38,11 @@ pub(super) async fn check(
     if leader == 0 {
         return Err(format!("node {id} knows no leader"));
     }
+
     let needed = read_index(driver, forwarder, deadline).await;
     let needed =
         needed.map_err(|why| format!("leader {leader} has not confirmed a read: {why}"))?;
+
     loop {
         let applied = status(driver).await?.applied;
         if applied >= needed {

@@ -194,6 +194,7 @@ async fn start_call(
         &call,
         Some(session_request::Call::Execute(request)) if request.operation.as_ref().is_some_and(is_read)
     ));
+
     let (checked, deadline, kind) = match call {
         Some(session_request::Call::Execute(request)) => {
             let deadline = super::deadline(request.deadline_ms);
@@ -211,6 +212,7 @@ async fn start_call(
             (Err(error), Instant::now(), CallKind::Execute(None))
         }
     };
+
     let call = UnansweredCall {
         outbox: Arc::clone(outbox),
         id,
@@ -219,6 +221,7 @@ async fn start_call(
         deadline,
         kind: Some(kind),
     };
+
     match checked {
         Ok(kind) => {
             let queue = outbox.driver.queue_for(&kind);
@@ -284,6 +287,7 @@ impl UnansweredCall {
         let call = (self.id, self.weight, self.arrival);
         let node = self.outbox.driver.id;
         let deadline = self.deadline;
+
         match (kind, reply.other_leader()) {
             (CallKind::Execute(Some(request)), Some(leader)) => {
                 let outbox = Arc::clone(&self.outbox);
@@ -324,10 +328,12 @@ mod tests {
             state.outstanding += 1;
             state.answers.push_back((1, SessionResponse { id, answer: None }));
         }
+
         assert!(
             state.poll_capacity(&mut context).is_pending(),
             "answered, but nobody took the answers"
         );
+
         assert!(state.poll_answer(&mut context).is_ready());
         assert!(state.poll_capacity(&mut context).is_ready());
     }
@@ -339,6 +345,7 @@ mod tests {
             let call = Some(session_request::Call::Execute(request));
             has_large_answer(&SessionRequest { id: 1, call })
         };
+
         assert!(is_large(request::Operation::Range(Default::default())));
         assert!(is_large(request::Operation::Transaction(Default::default())));
         assert!(!is_large(request::Operation::Write(Default::default())));

@@ -46,12 +46,14 @@ impl ShardsService {
         } else {
             return Err(self.why_not_directing().await);
         };
+
         let nodes =
             if nodes.is_empty() { map.filled(nodes, &view.voters, &view.silent) } else { nodes };
         let next = plan(map, nodes, &view.voters).map_err(|refused| match refused {
             Refused::Pending => pending("another handover is in progress"),
             Refused::Invalid(message) => not_applied(Reason::InvalidChange, message),
         })?;
+
         let queue = &self.driver.requests;
         let deadline = super::deadline(deadline_ms);
         // The map is replaced by a compare-and-set, which fails if another change came first.
@@ -92,6 +94,7 @@ impl Shards for ShardsService {
         let (reply, listing) = oneshot::channel();
         self.shards()?.listings.try_send(reply).map_err(|_| busy())?;
         let (map, replicas) = listing.await.map_err(|_| Status::unavailable(STOPPING))?;
+
         let wants_digests = call.into_inner().digests;
         let describe_replicas =
             move || replicas.into_iter().map(|replica| status(replica, wants_digests)).collect();
@@ -107,6 +110,7 @@ impl Shards for ShardsService {
         } else {
             describe_replicas()
         };
+
         let handover = map.as_ref().and_then(|map| map.handover.as_ref());
         Ok(Answer::new(ListShardsResponse {
             node: self.driver.id,

@@ -54,6 +54,7 @@ pub(super) async fn install(
 ) -> Result<SnapshotAnswer, Status> {
     let busy = |_| Status::resource_exhausted("another snapshot is being received");
     let receiving = Arc::clone(&driver.receiving).try_lock_owned().map_err(busy)?;
+
     let first = next(&mut stream).await?.ok_or_else(|| Status::invalid_argument("no chunk"))?;
     let (from, term, offer) = check(driver, first.offer.as_ref())?;
     let Offer { last, size, .. } = offer;
@@ -61,6 +62,7 @@ pub(super) async fn install(
         "receiving a snapshot of {size} bytes up to {last} from node {from}, after the first {}",
         first.offset
     );
+
     let (chunks, received) = mpsc::channel(CHUNK_QUEUE);
     let files = driver.files.clone();
     let resume_offset = first.offset;
@@ -73,6 +75,7 @@ pub(super) async fn install(
             stored_bytes => Err(files.gap_error(&offer, resume_offset, stored_bytes)),
         }
     });
+
     let stream_result = forward_chunks(&mut stream, first, chunks).await;
     // The thread has finished or is about to, because its channel is closed.
     let written = writing.await.map_err(|error| Status::internal(error.to_string()))?;
@@ -85,6 +88,7 @@ pub(super) async fn install(
             return Err(Status::aborted(error.to_string()));
         }
     };
+
     let (processed, is_processed) = oneshot::channel();
     let event = SnapshotEvent::Arrived { from, term, snapshot, store: Box::new(store), processed };
     let stopping = || Status::unavailable(STOPPING);

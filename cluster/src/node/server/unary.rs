@@ -49,10 +49,12 @@ async fn receive(mut body: Incoming) -> Result<Request, Status> {
     let not_one_message = || Status::internal("the request is not one uncompressed message");
     let mut bytes = Vec::new();
     let mut size = None;
+
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Status::from_error(error.into()))?;
         let Some(data) = frame.data_ref() else { continue };
         bytes.extend_from_slice(data);
+
         let Some(&[flag, ref length @ ..]) = bytes.first_chunk::<PREFIX_SIZE>() else { continue };
         let length = u32::from_be_bytes(*length) as usize;
         if length > REQUEST_MAX {
@@ -64,6 +66,7 @@ async fn receive(mut body: Incoming) -> Result<Request, Status> {
         }
         size = Some(PREFIX_SIZE + length);
     }
+
     if size != Some(bytes.len()) {
         return Err(not_one_message());
     }

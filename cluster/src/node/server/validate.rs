@@ -77,6 +77,7 @@ pub(super) fn request_kind(request: Request) -> Result<RequestKind, Error> {
             Action::ReleaseLock { name, token }
         }
     };
+
     if session != 0 && sequence == 0 {
         return Err(malformed("a request with a session needs a sequence, starting at 1"));
     }
@@ -133,6 +134,7 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
         );
         return Err(not_applied(Reason::TooLarge, message));
     }
+
     let mut bytes = 0;
     let mut operations = |list: Vec<proto::Operation>| {
         list.into_iter()
@@ -144,6 +146,7 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
     let conditions =
         conditions.into_iter().map(|condition| convert_condition(condition, &mut bytes));
     let conditions = conditions.collect::<Result<_, _>>()?;
+
     if bytes > TRANSACTION_BYTES_MAX {
         let message = format!(
             "the keys and values of the transaction have {bytes} bytes; the limit is \
@@ -151,6 +154,7 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
         );
         return Err(not_applied(Reason::TooLarge, message));
     }
+
     Ok(Transaction { conditions, then, otherwise })
 }
 
@@ -236,17 +240,20 @@ mod tests {
             Some(request::Operation::Write(Write { key, value }))
         };
         let request = |operation| Request { operation, ..Request::default() };
+
         assert_eq!(reason(request(None)), Reason::Malformed);
         assert_eq!(reason(request(write(KEY_MAX + 1, 0))), Reason::TooLarge);
         assert_eq!(reason(request(write(1, VALUE_MAX + 1))), Reason::TooLarge);
         assert!(request_kind(request(write(KEY_MAX, VALUE_MAX))).is_ok());
         assert_eq!(reason(Request { session: 5, ..request(write(1, 1)) }), Reason::Malformed);
+
         let value = vec![0; VALUE_MAX + 1].into();
         let write = Write { key: Bytes::from("k"), value };
         let then = vec![proto::Operation { operation: Some(operation::Operation::Write(write)) }];
         let transaction = proto::Transaction { then, ..proto::Transaction::default() };
         let transaction = Some(request::Operation::Transaction(transaction));
         assert_eq!(reason(request(transaction)), Reason::TooLarge);
+
         let read =
             |consistency| Some(request::Operation::Read(Read { key: Bytes::new(), consistency }));
         assert!(request_kind(Request { session: 5, ..request(read(0)) }).is_ok());

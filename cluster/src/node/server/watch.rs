@@ -56,6 +56,7 @@ async fn run(
 ) -> WatchResponse {
     let WatchRequest { start, end, mut from, progress_ms } = request;
     let node = driver.id;
+
     // `revision` is how far the watch got. `oldest` is the oldest available revision if the watch
     // fell behind, and otherwise 0.
     let end_watch = |revision: u64, error: Error, oldest| WatchResponse {
@@ -65,9 +66,11 @@ async fn run(
         error: Some(error),
         oldest,
     };
+
     if driver.shards.is_some() {
         return end_watch(0, unsupported("watches"), 0);
     }
+
     let range = match end {
         // Without an end, a single key is watched. `key_range` only validates it.
         None => key_range(start, bytes::Bytes::new()).map(|range| KeyRange::of_key(&range.start)),
@@ -77,10 +80,12 @@ async fn run(
         Ok(range) => range,
         Err(error) => return end_watch(0, error, 0),
     };
+
     let progress_interval = match progress_ms {
         0 => PROGRESS_MAX,
         ms => Duration::from_millis(ms.into()).clamp(PROGRESS_MIN, PROGRESS_MAX),
     };
+
     let mut is_first = true;
     loop {
         let (reply, answer) = oneshot::channel();
@@ -89,6 +94,7 @@ async fn run(
         is_first = false;
         // An error means that the driver has stopped.
         drop(driver.watches.send(next).await);
+
         match answer.await {
             Ok(Ok(ChangeBatch { revision, changes })) => {
                 from = revision + 1;

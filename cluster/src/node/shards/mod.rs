@@ -121,6 +121,7 @@ impl Shards {
             proposed: None,
             bug_counters: config.marks.as_deref().map(BugCounters::open).transpose()?,
         };
+
         let mut view = self.handle.view;
         let mut next_tick_us = 0;
         let mut requests = Vec::new();
@@ -139,6 +140,7 @@ impl Shards {
                 checkpoint = driver.storage.stored() => stored_checkpoint = checkpoint,
                 () = tokio::task::yield_now(), if driver.host.is_busy() => {}
             }
+
             let now_us = driver.time(Instant::now());
             driver.host.set_time(now_us, driver.storage.is_backlogged());
             if let Some(position) = driver.storage.newly_durable()? {
@@ -149,15 +151,18 @@ impl Shards {
                 // Freeing a large checkpoint would stall the loop.
                 tokio::task::spawn_blocking(move || drop(checkpoint));
             }
+
             let queued_frames = std::iter::from_fn(|| self.frames.try_recv().ok());
             frames.extend(queued_frames.take(FRAME_QUEUE));
             for (from, frame) in frames.drain(..) {
                 driver.receive(from, &frame);
             }
+
             let last_index = view.borrow().last_index;
             for request in requests.drain(..) {
                 driver.submit(request, last_index);
             }
+
             let is_tick = now_us >= next_tick_us;
             if is_tick {
                 next_tick_us = (now_us / tick_us + 1) * tick_us;
@@ -168,6 +173,7 @@ impl Shards {
             if is_tick || is_new_view || has_handover {
                 driver.follow(&view.borrow_and_update());
             }
+
             driver.flush()?;
         }
     }
@@ -258,17 +264,20 @@ impl ShardDriver {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
         }
+
         if let Some(map) = &view.map
             && self.must_compare_count
         {
             self.must_compare_count = false;
             self.warn_if_count_differs(map);
         }
+
         let version = view.map.as_ref().map(|map| map.version);
         // A node `directs` if it leads, is up to date, and is not changing the members.
         if !view.directs || version < host_version {
             return;
         }
+
         let next = match version {
             None => Some(ShardMap::founding(self.founding, &view.voters)),
             Some(_) => self.host.direct(&view.voters, &view.silent),
@@ -314,6 +323,7 @@ impl ShardDriver {
         let (Output { letters, records, outcomes, elected, marks, garbage, .. }, position) =
             self.host.flush();
         self.storage.append(position, &records)?;
+
         // Letters are the messages between hosts. Those for one node are packed into frames.
         for (to, letters) in letters {
             let mut frame = Vec::new();
@@ -327,6 +337,7 @@ impl ShardDriver {
                 }
             }
         }
+
         for (tag, outcome) in outcomes {
             if let Some((shape, reply)) = self.waiting.remove(&tag) {
                 reply.send(requests::reply(shape, outcome));
@@ -338,10 +349,12 @@ impl ShardDriver {
         if let Some(counters) = &mut self.bug_counters {
             marks.into_iter().for_each(|(bug, mark)| counters.count_layer(bug, mark));
         }
+
         // Free the memory on another thread, so that the event loop does not wait for it.
         if !garbage.is_empty() {
             tokio::task::spawn_blocking(move || drop(garbage));
         }
+
         self.storage.checkpoint_if_due(&self.host);
         Ok(())
     }

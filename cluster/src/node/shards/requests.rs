@@ -69,6 +69,7 @@ pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Trans
             return Err(unsupported("such request"));
         }
     };
+
     let has_lease =
         |operation: &Operation| matches!(operation, Operation::Write { lease: 1.., .. });
     let (shape, transaction) = match action {
@@ -89,6 +90,7 @@ pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Trans
         }
         _ => return Err(unsupported("leases and locks")),
     };
+
     Ok((shape, SessionTag { session, sequence, acknowledged }, transaction))
 }
 

@@ -74,6 +74,7 @@ impl Journal {
             let message = message.to_owned();
             NodeError::from(WalError::Damaged { file, offset: 0, message })
         };
+
         let mut recovered = Checkpoint::first(seconds_since_1970());
         let mut checkpoint_bytes = 0;
         if names.iter().any(|name| name == CHECKPOINT) {
@@ -81,6 +82,7 @@ impl Journal {
             checkpoint_bytes = bytes.len() as u64;
             recovered = decode(&bytes).ok_or_else(|| damaged(CHECKPOINT, "it cannot be read"))?;
         }
+
         let (scan, log, _) = wal::scan(&*disk, id)?;
         // The checkpoint covers the first entries of the journal. The rest is replayed.
         let gap = || damaged(CHECKPOINT, "the journal does not continue it");
@@ -90,10 +92,12 @@ impl Journal {
         let index = recovered.position;
         // The next write discards the covered entries, if there are any.
         let compact = (index > log.base.index).then_some(Position { term: 0, index });
+
         for entry in rest {
             let unreadable = || damaged("wal-*", "an entry was written by a later version");
             recovered.replay(records(entry).ok_or_else(unreadable)?);
         }
+
         let bytes = rest.iter().map(|entry| entry.payload.size() as u64).sum();
         let written = JournalSize { writes: rest.len() as u64, bytes };
         let exists = names.iter().any(|name| wal::is_segment(name));
@@ -144,6 +148,7 @@ impl Storage {
         // The name of the checkpoint may not be durable yet, and the journal is about to rely on it.
         disk.sync()?;
         let wal = Wal::resume(&disk, scan, config.segment_size, Bugs::NONE)?;
+
         let writes_max = Some(config.snapshot_entries).filter(|most| *most > 0).unwrap_or(u64::MAX);
         let storage = Storage {
             disk,

@@ -95,13 +95,16 @@ mod tests {
         configuration.addresses =
             [(1, at(20).to_string().into()), (2, at(20).to_string().into())].into();
         book.set_configuration(&configuration);
+        // Node 1 was given, node 2 is in the log, node 3 was only reported, and node 4 is unknown.
         assert_eq!(
             [1, 2, 3, 4].map(|id| book.get(id)),
             [Some(at(1)), Some(at(20)), Some(at(30)), None]
         );
+
         configuration.addresses = [(2, "nowhere".into())].into();
         book.set_configuration(&configuration);
         assert_eq!(book.get(2), Some(at(30)));
+
         (10..200).for_each(|id| book.report(id, at(40)));
         assert!(book.get(199).is_none() && book.get(10).is_some());
     }

@@ -266,6 +266,7 @@ async fn keep_connected<M: Streamed>(
     let longest_pause = (election_timeout / 2).clamp(RECONNECT_PAUSE_MIN, RECONNECT_PAUSE_MAX);
     let mut last_error = String::new();
     let mut was_refused = false;
+
     loop {
         let start = Instant::now();
         let connected = timeout(election_timeout * 2, connect(address)).await;
@@ -287,12 +288,14 @@ async fn keep_connected<M: Streamed>(
             }
             Err(error) => error,
         };
+
         // An attempt that lasted long resets the backoff. Quick failures are logged only if the
         // reason changes.
         let was_stable = start.elapsed() > RECONNECT_PAUSE_MAX * 2;
         if was_stable || last_error != end_reason {
             warning!("no connection to node {peer} ({address}): {end_reason}");
         }
+
         last_error = end_reason;
         pause = if was_stable { RECONNECT_PAUSE_MIN } else { (pause * 2).min(longest_pause) };
         sleep(pause).await;
@@ -409,12 +412,15 @@ mod tests {
         for term in 0..QUEUE_MESSAGES as u64 + 5 {
             queue.push(1, envelope(term));
         }
+
         assert_eq!(old.next().await.map(|e| e.term), Some(1111));
         assert_eq!(old.next().await.map(|e| e.term), Some(5));
+
         let mut new = queue.stream(envelope(2222));
         assert_eq!(old.next().await, None);
         assert_eq!(new.next().await.map(|e| e.term), Some(2222));
         assert_eq!(new.next().await.map(|e| e.term), Some(6));
+
         queue.push(QUEUE_BYTES, envelope(7777));
         assert_eq!(new.next().await.map(|e| e.term), Some(7777));
     }

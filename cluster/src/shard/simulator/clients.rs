@@ -189,11 +189,13 @@ impl Clients {
             }
             Observation::Outcome(tag, outcome) => (tag, outcome),
         };
+
         let awaits =
             |client: &&mut Client| client.current.as_ref().is_some_and(|i| i.awaited == Some(tag));
         let Some(client) = self.clients.iter_mut().find(awaits) else { return Ok(()) };
         let Some(invocation) = client.current.take() else { return Ok(()) };
         client.wake = world.now + self.random.below(self.pause);
+
         let number = invocation.number;
         match outcome {
             // 50 in 1000 answers are lost on their way to the client, and go to the next arm.

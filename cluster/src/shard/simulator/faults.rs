@@ -142,6 +142,7 @@ impl Episode {
         let voters = self.world.voters.clone();
         let world = &mut self.world;
         let others = voters.iter().copied().filter(|other| *other != target);
+
         match fault {
             Fault::Crash | Fault::CrashSeveral => {
                 let others_per_thousand = if matches!(fault, Fault::Crash) { 0 } else { 700 };

@@ -79,6 +79,7 @@ impl Returned {
                 OperationResult::Value(None) | OperationResult::Done => {}
             }
         }
+
         Returned { succeeded, values, cut_ranges, is_in_order, operations: results.len() }
     }
 

@@ -61,6 +61,7 @@ impl Story {
                 kept.push((time, text));
             }
         }
+
         kept.reverse();
         kept
     }

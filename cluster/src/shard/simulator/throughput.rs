@@ -33,6 +33,7 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
     let nodes = 3 * u64::from(groups);
     let mut world =
         World::new(nodes, groups, hardware(), Bugs::NONE, Random::new(1, 0, Purpose::Timers));
+
     let value = Bytes::from(vec![7; 1024]);
     let mut sequence = 0;
     let mut write = |world: &mut World, client: u64| {
@@ -53,8 +54,10 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
             deadline,
         );
     };
+
     world.run_until(WARM_UP / 2);
     (1..=CLIENTS_PER_GROUP * u64::from(groups)).for_each(|client| write(&mut world, client));
+
     let mut writes = 0_u32;
     while world.now < WARM_UP + measured {
         for observation in world.run_until(WARM_UP + measured) {
@@ -67,6 +70,7 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
             }
         }
     }
+
     f64::from(writes) * SECOND as f64 / measured as f64
 }
 
@@ -91,6 +95,7 @@ fn readers_across_shards_do_not_keep_a_writer_out() {
     const SHARDS: u32 = 2;
     const WRITER: u64 = 0;
     const READERS: u64 = 20;
+
     let random = Random::new(1, 0, Purpose::Timers);
     let mut world = World::new(NODES, SHARDS, hardware(), Bugs::NONE, random);
     let submit = |world: &mut World, client: u64| {
@@ -102,11 +107,13 @@ fn readers_across_shards_do_not_keep_a_writer_out() {
         let deadline = world.now + SECOND;
         world.submit(1 + client % NODES, client, SessionTag::default(), transaction, deadline);
     };
+
     world.run_until(WARM_UP);
     submit(&mut world, WRITER);
     for reader in 1..=READERS {
         submit(&mut world, reader);
     }
+
     let mut writes = 0;
     while world.now < WARM_UP + SECOND / 2 {
         for observation in world.run_until(WARM_UP + SECOND) {
@@ -116,6 +123,7 @@ fn readers_across_shards_do_not_keep_a_writer_out() {
             }
         }
     }
+
     assert!(writes >= 10, "{writes}");
 }
 

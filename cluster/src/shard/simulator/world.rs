@@ -116,6 +116,7 @@ impl World {
             created: 0,
             observations: Vec::new(),
         };
+
         (1..=nodes).for_each(|id| world.start(id));
         world
     }
@@ -212,6 +213,7 @@ impl World {
     fn step(&mut self, id: NodeId, host: &mut Host, input: Input) {
         let is_backlogged = false;
         host.set_time(self.now, is_backlogged);
+
         let node = self.nodes.entry(id).or_default();
         match input {
             Input::Tick => self.tick(id, host),
@@ -237,6 +239,7 @@ impl World {
                 node.is_storing = false;
             }
         }
+
         loop {
             let (output, _) = host.flush();
             self.carry_out(id, output);
@@ -288,12 +291,14 @@ impl World {
         for (to, letters) in letters {
             self.send_frame(id, to, letters);
         }
+
         if !records.is_empty() {
             let bytes = self.size_of(&records);
             let node = self.nodes.entry(id).or_default();
             node.unsynced_bytes += bytes;
             node.journal.push(records);
         }
+
         elected.iter().for_each(|_| self.count("elections"));
         for (bug, mark) in marks {
             let (reached, triggered) = &mut self.marks;
@@ -305,6 +310,7 @@ impl World {
                 }
             }
         }
+
         let commits =
             commits.into_iter().map(|(group, index, tag)| Observation::Commit(group, index, tag));
         let outcomes =

@@ -67,6 +67,7 @@ fn a_transaction_has_one_revision_above_those_of_all_its_shards() {
     (0..5).for_each(|_| drop(groups.result(transaction([append("a", "x")]))));
     let written = groups.result(transaction([append("a", "y"), append("z", "y"), read("a")]));
     assert_eq!(written.revision, 6);
+
     let later = groups.result(transaction([read("a"), read("z")]));
     let revisions = written.results[2..].iter().chain(&later.results).map(|result| match result {
         OperationResult::Value(Some(stored)) => (stored.created, stored.revision),
@@ -81,6 +82,8 @@ fn a_value_or_a_result_that_is_too_large_aborts_in_all_shards() {
     for key in ["a", "z"] {
         groups.result(transaction([append(key, &"x".repeat(VALUE_MAX))]));
     }
+
+    // The value of `a` would be too large, then that of `z`, and then the result of the reads.
     for operations in [
         vec![append("a", "x"), append("y", "x")],
         vec![append("b", "x"), append("z", "x")],
@@ -106,9 +109,11 @@ fn a_session_that_was_evicted_is_not_mistaken_for_a_new_one() {
     let mut run = |session, sequence| {
         groups.run(session, sequence, transaction([Operation::Delete(bytes("a"))]))
     };
+
     (1..=SESSIONS_MAX as u64 + 1).for_each(|session| drop(run(session, 1)));
     assert_eq!(run(1, 1), Response::SessionExpired);
     assert!(matches!(run(2, 1), Response::Replayed(Some(_))));
+
     (2..=ANSWERS_MAX as u64 + 1).for_each(|sequence| drop(run(2, sequence)));
     assert_eq!(run(2, 1), Response::SessionStale);
     assert!(matches!(run(2, 2), Response::Replayed(Some(_))));
@@ -129,13 +134,17 @@ fn a_large_range_is_handed_over_and_deleted_in_many_steps() {
     groups.result(transaction((0..3000).map(|n| append(&format!("c{n}"), "x"))));
     groups.run(7, 1, transaction([append("b", "x"), append("d", "x")]));
     groups.map = groups.map.split(bytes("c"), vec![], &[1].into()).unwrap();
+
+    // The first chain of requests copies the range, and the second one deletes it from the source.
     for least in [100, 3] {
         let (_, first) = groups.map.handover.as_ref().unwrap().duty(4096);
         assert!(groups.chain(first) >= least);
         groups.map = groups.map.switched().unwrap_or_else(|| groups.map.cleared());
     }
+
     assert_eq!([0, 2].map(|place| groups.machines[place].counts()[0]), [1, 3001]);
     assert_eq!(groups.machines[2].range, Some(KeyRange { start: bytes("c"), end: bytes("na") }));
+
     let retry = groups.run(7, 1, transaction([append("b", "x"), append("d", "x")]));
     assert!(matches!(retry, Response::Replayed(Some(_))), "{retry:?}");
 }

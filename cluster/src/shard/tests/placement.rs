@@ -41,9 +41,11 @@ fn founding_shards_cover_all_keys_and_spread_their_first_leaders() {
             assert_eq!(map.shard_of(&pair[1].range.start), &pair[1]);
             assert_eq!(map.first_range(pair[1].group).as_ref(), Some(&pair[1].range));
         }
+
         let leaders: BTreeSet<_> = map.shards.iter().map(|shard| shard.nodes[0]).collect();
         assert_eq!(leaders.len(), count.min(3) as usize);
     }
+
     assert_eq!(loads(&ShardMap::founding(4, &voters(12)), 12), [1; 12]);
 }
 
@@ -52,9 +54,12 @@ fn a_split_takes_effect_when_the_map_is_switched() {
     let started = ShardMap::founding(2, &voters(5)).split(bytes("c"), vec![], &voters(5)).unwrap();
     assert_eq!(started.shard_of(b"d").group, 1);
     assert_eq!(started.relocate(b"z", vec![], &voters(5)), Err(Refused::Pending));
+
     let done = completed(started);
     assert_eq!([b"b", b"c", b"z"].map(|key| done.shard_of(key).group), [1, 3, 2]);
     assert_eq!(done.first_range(3), None);
+
+    // A shard begins at `c` already. The others name too few nodes, a node twice, and a non-voter.
     for (at, nodes) in
         [("c", vec![]), ("d", vec![1, 2]), ("d", vec![1, 2, 2]), ("d", vec![1, 2, 9])]
     {
@@ -98,5 +103,6 @@ fn the_target_of_a_handover_needs_its_majority_too() {
     let map = ShardMap::founding(1, &voters(5)).relocate(b"", vec![3, 4, 5], &voters(5)).unwrap();
     let lost =
         |members: &[u64]| map.group_lost_with(&members.iter().copied().collect()).map(|s| s.group);
+    // The source is group 1 on nodes 1 to 3, and the target is group 2 on nodes 3 to 5.
     assert_eq!([lost(&[2, 3, 4]), lost(&[3, 4, 5]), lost(&[1, 2, 3])], [None, Some(1), Some(2)]);
 }

@@ -15,6 +15,7 @@ fn correct_clusters_keep_their_promises_under_every_fault() {
             outcome.counts.into_iter().for_each(|(what, n)| *counts.entry(what).or_default() += n);
         }
     }
+
     for what in [
         "transactions",
         "answers replayed",
@@ -55,6 +56,7 @@ fn every_bug_of_the_shards_is_found() {
         let found = (0..).zip(&mut outcomes).find(|(_, outcome)| outcome.violation.is_some());
         let (episode, found) = found.unwrap_or_else(|| panic!("{bug} is not found"));
         println!("{bug}: episode {episode}");
+
         assert!(found.triggered > 0, "{bug}: {found:?}");
         let is_stuck = found.violation.unwrap().promise == "recovery";
         assert_eq!(is_stuck, bug == PreparedStaysLocked, "{bug}");

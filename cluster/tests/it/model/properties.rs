@@ -34,6 +34,7 @@ pub(crate) fn of(model: &ClusterModel) -> Vec<Property<ClusterModel>> {
             world.committed.last().is_some_and(|(term, _)| *term == model.terms)
         },
     ));
+
     if model.commands > 0 {
         all.push(Property::sometimes("a command is committed", |_, w: &World| {
             w.committed.len() > 1
@@ -53,6 +54,7 @@ pub(crate) fn of(model: &ClusterModel) -> Vec<Property<ClusterModel>> {
     if model.reads > 0 {
         all.extend(of_reads(model));
     }
+
     all
 }
 
@@ -87,6 +89,7 @@ fn of_reads(model: &ClusterModel) -> Vec<Property<ClusterModel>> {
             },
         ),
     ];
+
     if model.terms > 1 {
         all.push(Property::sometimes(
             "a read is answered in the last term",
@@ -96,5 +99,6 @@ fn of_reads(model: &ClusterModel) -> Vec<Property<ClusterModel>> {
             },
         ));
     }
+
     all
 }

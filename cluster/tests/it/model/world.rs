@@ -322,6 +322,7 @@ impl Model for ClusterModel {
                 actions.push(ModelAction::Crash(id));
             }
         }
+
         if self.loss {
             actions.extend(state.network.iter().cloned().map(ModelAction::Lose));
         }
@@ -333,6 +334,7 @@ impl Model for ClusterModel {
         if last.broken.is_some() {
             return None;
         }
+
         let mut state = last.clone();
         match step {
             ModelAction::Campaign(id) => {
@@ -372,6 +374,7 @@ impl Model for ClusterModel {
                 state.finish(self, id);
             }
         }
+
         (state.network.len() <= self.messages && state != *last).then_some(state)
     }
 

@@ -60,14 +60,17 @@ async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledge
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let folder = Folder::new();
     let file = folder.path().join("archive");
+
     put(&nodes, "before", "1").await;
     let leader = nodes.leader().await;
+
     let Archive { stop, task } = follow(source(&nodes, &[leader, 1, 2, 3]), &file).await;
     put(&nodes, "during", "2").await;
     nodes.stop(leader);
     put(&nodes, "after", "3").await;
     drop(stop);
     let summary = task.await.unwrap().unwrap();
+
     assert_eq!(backup::verify(&file, |_| {}).unwrap(), summary);
     assert_eq!((summary.keys, summary.is_closed, summary.voters), (1, true, vec![1, 2, 3]));
     let store = backup::load(&file, None).unwrap();
@@ -82,18 +85,22 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
     let folder = Folder::new();
     let file = folder.path().join("archive");
     put(&nodes, "k", "1").await;
+
     let archive = follow(source(&nodes, &[1]), &file).await;
     nodes.stop(1);
     put(&nodes, "k", "2").await;
     nodes.states().await;
+
     for id in [2, 3] {
         let address = format!("http://{}", nodes.client_address(id));
         let mut admin = AdminClient::connect(address).await.unwrap();
         admin.take_snapshot(TakeSnapshotRequest {}).await.unwrap();
     }
+
     // The leader's queue for node 1 still holds the entries, and a restart empties it.
     [2, 3].into_iter().for_each(|id| nodes.stop(id));
     [1, 2, 3].into_iter().for_each(|id| nodes.start_again(id));
+
     let error = timeout(TIMEOUT, archive.task).await.unwrap().unwrap().unwrap_err();
     assert!(matches!(error, BackupError::Behind { .. }), "{error}");
     assert!(error.to_string().contains("the log begins at entry"), "{error}");
@@ -151,10 +158,12 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
         let mut nodes = Nodes::start(3, bugs);
         let folder = Folder::new();
         let file = folder.path().join("backup");
+
         nodes.stop(1);
         put(&nodes, "k", "1").await;
         [2, 3].into_iter().for_each(|id| nodes.stop(id));
         nodes.start_again(1);
+
         let mut source = source(&nodes, &[1]);
         if bugs == Bugs::NONE {
             let patient = source.clone();
@@ -165,6 +174,7 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
             nodes.start_again(2);
             source = patient;
         }
+
         let summary = backup::take(&source, &file, pending(), |_| {}).await.unwrap();
         assert_eq!((summary.node, summary.keys), (1, u64::from(bugs == Bugs::NONE)));
     }
@@ -185,11 +195,13 @@ async fn a_restored_cluster_and_an_old_node_beside_it_leave_each_other_alone() {
     let mut target = Target::new(folder.path().join("new"));
     target.founders = nodes.ids().map(|id| (id, None)).collect();
     let restored = backup::restore(&file, &target, |_| {}).unwrap();
+
     for id in [1, 2] {
         nodes.replace_data(id, &restored.directories[&id]);
         nodes.start_again(id);
     }
     put(&nodes, "new", "1").await;
+
     let mut client = nodes.client(nodes.leader().await).await;
     client.forward = true;
     let old_watch = WatchRequest { start: "k".into(), from: seen + 1, ..WatchRequest::default() };

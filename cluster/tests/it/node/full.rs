@@ -64,15 +64,18 @@ async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
     if !is_alone() {
         return;
     }
+
     let full = Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::DiskFull, 0);
     let mut nodes = Processes::start(1);
     let mut client = nodes.connect(1).await;
     write_until(&mut client, &Answer::Done, "first").await;
+
     nodes.kill_all();
     nodes.segment_size = 2 * FILE_SIZE_LIMIT;
     nodes.start_all();
     let mut client = nodes.connect(1).await;
     write_until(&mut client, &Answer::Done, "second").await;
+
     let process = nodes.process_id(1);
     if !limit_files(process, &FILE_SIZE_LIMIT.to_string()) {
         crate::print_uncaptured(

@@ -108,15 +108,18 @@ async fn no_acknowledged_write_is_lost_when_all_nodes_are_killed() {
     if !is_alone() {
         return;
     }
+
     let rounds = std::env::var("ROUNDS").ok().and_then(|text| text.parse().ok()).unwrap_or(20);
     let mut nodes = Processes::start(3);
     let writers: Vec<Arc<Writer>> = (0..WRITERS).map(|_| Arc::default()).collect();
     for writer in &writers {
         writer.session.store(open_session(&nodes).await, Ordering::SeqCst);
     }
+
     for round in 1..=rounds {
         write_and_kill(&mut nodes, &writers).await;
         nodes.start_all();
+
         for (number, writer) in writers.iter().enumerate() {
             let answer = retry_until_answered(&nodes, read(&format!("k{number}"))).await;
             let Answer::Value(Some(value)) = answer else { panic!("round {round}: {answer:?}") };

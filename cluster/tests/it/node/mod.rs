@@ -57,9 +57,11 @@ async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
     assert!(client.last.as_ref().is_some_and(|last| last.replayed), "executed twice");
     assert_eq!(client.execute(read("once")).await, Answer::value("b"));
     assert_eq!(client.execute(read("k")).await, Answer::value("5"));
+
     let lost = Request { session: 1 << 60, sequence: 1, ..write("k", "6") };
     let expired = Answer::Error(ErrorCode::SessionExpired, Reason::Unspecified, 0);
     assert_eq!(client.execute(lost).await, expired);
+
     let status = nodes.status(leader).await.unwrap();
     assert_eq!((status.id, status.role(), status.members), (leader, Role::Leader, vec![1, 2, 3]));
     assert!(status.commit >= 10, "{}", status.commit);
@@ -74,6 +76,7 @@ async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work()
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
+
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     others.iter().for_each(|id| nodes.stop(*id));
     client.deadline_ms = 100;
@@ -82,6 +85,7 @@ async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work()
     let failed = client.execute(read("k")).await;
     let Answer::Error(code, ..) = failed else { panic!("{failed:?}") };
     assert!([ErrorCode::DefinitelyNotApplied, ErrorCode::NotLeader].contains(&code));
+
     others.iter().for_each(|id| nodes.start_again(*id));
     let mut client = nodes.client(nodes.leader().await).await;
     let value = client.execute(read("k")).await;
@@ -98,6 +102,7 @@ async fn a_stale_read_says_so_and_needs_nobody() {
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
     assert_eq!(client.execute(read("k")).await, Answer::value("1"));
     assert_eq!(client.read_kind(), Some(ReadKind::Index));
+
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let others: Vec<u64> = nodes.ids().filter(|id| *id != follower).collect();
     let mut client = nodes.client(follower).await;
@@ -109,6 +114,7 @@ async fn a_stale_read_says_so_and_needs_nobody() {
         tokio::time::sleep(Duration::from_millis(10)).await;
         value = client.execute(stale_read("k")).await;
     }
+
     others.iter().for_each(|id| nodes.stop(*id));
     assert_eq!(client.execute(stale_read("k")).await, Answer::value("1"));
     assert_eq!(client.read_kind(), Some(ReadKind::Stale));
@@ -126,6 +132,7 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
+
     let mut by_lease = 0;
     for _ in 0..100 {
         assert_eq!(client.execute(lease_read("k")).await, Answer::value("1"));
@@ -134,6 +141,7 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
     assert!(by_lease > 0, "a busy machine may cost it some of them");
     assert_eq!(client.execute(read("k")).await, Answer::value("1"));
     assert_eq!(client.read_kind(), Some(ReadKind::Index));
+
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut other = nodes.client(follower).await;
     let redirect = other.execute(lease_read("k")).await;
@@ -224,6 +232,7 @@ async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
         config.snapshot_entries = 40;
         config.segment_size = 4096;
     });
+
     nodes.leader().await;
     nodes.stop(LAGGING);
     let leader = nodes.leader().await;
@@ -232,10 +241,12 @@ async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
     let retry = Request { session, sequence: 1, ..write("once", "a") };
     assert_eq!(client.execute(retry.clone()).await, Answer::Done);
     assert_eq!(client.execute(write("once", "b")).await, Answer::Done);
+
     for number in 0..300 {
         let request = write(&format!("k{}", number % 50), &format!("{number}"));
         assert_eq!(client.execute(request).await, Answer::Done);
     }
+
     let covers = |status: &StatusResponse| status.snapshot.unwrap_or_default().index >= 200;
     let before = nodes.until(leader, |status| status.first > 150 && covers(status)).await;
     let snapshot = before.snapshot.unwrap();
@@ -276,14 +287,17 @@ async fn the_digests_show_whether_a_follower_holds_the_same_state() {
         let leader = nodes.leader().await;
         let mut client = nodes.client(leader).await;
         client.open_session().await.unwrap();
+
         for number in 0..60 {
             assert_eq!(client.execute(write("k", &format!("{number}"))).await, Answer::Done);
         }
         nodes.until(leader, |status| status.first > 30).await;
+
         nodes.start_again(LATE);
         nodes.until(LATE, |status| status.snapshot.unwrap_or_default().installed > 0).await;
         let states = nodes.states().await;
         assert_eq!(states.len(), 3);
+
         let late = states.iter().find(|state| state.node == LATE).unwrap();
         for other in &states {
             assert_eq!((other.data, other.members), (late.data, late.members));

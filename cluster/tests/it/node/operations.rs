@@ -106,6 +106,7 @@ async fn a_lock_guards_writes_until_its_lease_ends() {
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut client = nodes.client(follower).await;
     client.forward = true;
+
     let grant = request::Operation::GrantLease(GrantLease { ttl_ms: 600 });
     let LeaseResult { lease: first, ttl_ms: 600 } = lease(&mut client, grant.clone()).await else {
         panic!("another time to live");
@@ -119,6 +120,7 @@ async fn a_lock_guards_writes_until_its_lease_ends() {
     let add = Request { session, sequence: 1, ..guarded_append(held.token, "data", "+") };
     let result = transaction(&mut client, add.clone()).await;
     assert!(result.succeeded && result.revision > held.token);
+
     nodes.transfer(leader, 0).await;
     nodes.leader().await;
     let renewed = Instant::now();
@@ -140,11 +142,14 @@ async fn a_lock_guards_writes_until_its_lease_ends() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
     assert!(renewed.elapsed() >= Duration::from_millis(600) && next.token > held.token);
+
     assert!(!transaction(&mut client, guarded_append(held.token, "data", "late")).await.succeeded);
     assert_eq!(client.execute(read("data")).await, Answer::value("+"));
+
     let release = ReleaseLock { name: bytes("lock"), token: held.token };
     let release = lock(&mut client, request::Operation::ReleaseLock(release)).await;
     assert_eq!(release, LockResult { done: false, ..next });
+
     let renew = request(request::Operation::RenewLease(RenewLease { lease: first }));
     let gone = Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::LeaseNotFound, 0);
     assert_eq!(client.execute(renew).await, gone);
@@ -158,25 +163,30 @@ async fn a_watch_is_resumed_on_another_node_after_a_restart() {
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     client.forward = true;
+
     let followers: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     let mut other = nodes.client(followers[0]).await;
     let mut watching = watch(&mut other, "b", 0).await;
     assert_eq!(next(&mut watching).await.changes, []);
+
     let texts: Vec<String> = (0..100).map(|number| number.to_string()).collect();
     for text in &texts[..50] {
         assert_eq!(client.execute(write("b", text)).await, Answer::Done);
         assert_eq!(client.execute(write("a", text)).await, Answer::Done);
     }
     let (first, revision) = changes(&mut watching, 30).await;
+
     drop(watching);
     for text in &texts[50..] {
         assert_eq!(client.execute(write("c", text)).await, Answer::Done);
     }
+
     nodes.restart_all();
     nodes.leader().await;
     let mut other = nodes.client(followers[1]).await;
     let mut watching = watch(&mut other, "b", revision + 1).await;
     let (second, _) = changes(&mut watching, 100 - first.len()).await;
+
     let all = [first, second].concat();
     assert_eq!(values(&all), texts);
     assert!(all.is_sorted_by(|previous, next| previous.revision < next.revision));
@@ -215,10 +225,12 @@ async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {
     nodes.stop(1);
     nodes.replace_data(1, &Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/data-of-0.1.0"));
     nodes.start_again(1);
+
     let mut client = nodes.client(nodes.leader().await).await;
     for (key, value) in [("a", Some("2")), ("b", Some("2")), ("c", Some("1")), ("gone", None)] {
         assert_eq!(client.execute(read(key)).await, Answer::Value(value.map(bytes)));
     }
+
     let retried = Request { session: SESSION, sequence: 3, ..cas("a", Some("1"), "3") };
     assert_eq!(client.execute(retried).await, Answer::Mismatch);
     let response = next(&mut watch(&mut client, "", 1).await).await;
@@ -230,6 +242,7 @@ async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {
     let add = Request { session: SESSION, sequence: 9, ..guarded_append(held.token, "a", "+") };
     let result = transaction(&mut client, add.clone()).await;
     assert!(result.succeeded);
+
     nodes.restart_all();
     let mut client = nodes.client(nodes.leader().await).await;
     assert_eq!(transaction(&mut client, add).await, result);

@@ -43,6 +43,7 @@ async fn writes_go_on_without_the_relays_and_a_learner_reads_them() {
     nodes.join(6);
     let add = Change::AddLearner(AddLearner { id: 6, address: nodes.peer_address(6) });
     nodes.change_when_ready(leader, add).await;
+
     // The first member of each group is its first relay.
     let relays: Vec<_> = nodes.ids().filter(|id| *id != leader).take(2).collect();
     for number in 0..20 {
@@ -55,6 +56,7 @@ async fn writes_go_on_without_the_relays_and_a_learner_reads_them() {
             assert_eq!(served(&nodes, Some(6), request).await, (Answer::value(&value), Some(kind)));
         }
     }
+
     relays.iter().for_each(|id| nodes.start_again(*id));
     let states = nodes.states().await;
     assert!(states.iter().all(|state| state.data == states[0].data), "{states:?}");

@@ -133,6 +133,7 @@ async fn any_node_serves_all_shards_through_a_split_a_snapshot_and_a_restart() {
         Some(list(&nodes, 1).await).filter(|list| list.shards.len() == 3 && list.handover.is_none())
     })
     .await;
+
     // The new group knows the answer that the old one has given.
     client.sequence = 0;
     client.execute(write("d", "again")).await;
@@ -149,6 +150,7 @@ async fn any_node_serves_all_shards_through_a_split_a_snapshot_and_a_restart() {
             .then_some(())
     })
     .await;
+
     nodes.restart_all();
     let twenty = "x".repeat(20);
     let expected = ["a=2".to_owned(), format!("c={twenty}"), format!("z={twenty}")];
@@ -160,6 +162,7 @@ async fn the_shards_follow_the_members_and_keep_their_majorities() {
     simulate_time!();
     let mut nodes = start(3, 4);
     Patient::new(&nodes, 1).await.append_to_both("x").await;
+
     nodes.join(4);
     eventually("a fourth voter with its share", async || {
         change(&nodes, Change::AddLearner(AddLearner { id: 4, address: nodes.peer_address(4) }))
@@ -169,6 +172,7 @@ async fn the_shards_follow_the_members_and_keep_their_majorities() {
             .filter(|list| list.replicas.len() == 3 && list.handover.is_none())
     })
     .await;
+
     let refusal = eventually("the leader's answer", async || {
         let error = change(&nodes, Change::Voters(Voters { ids: vec![3, 4] }))
             .await
@@ -185,6 +189,7 @@ async fn the_shards_follow_the_members_and_keep_their_majorities() {
         list.shards.iter().all(|shard| !shard.nodes.contains(&1)).then_some(())
     })
     .await;
+
     nodes.stop(2);
     assert_eq!(Patient::new(&nodes, 4).await.everything().await, ["c=x", "z=x"]);
 }
@@ -228,15 +233,18 @@ async fn what_cannot_work_with_shards_is_refused() {
     for _ in 0..10 {
         patient.append_to_both("x").await;
     }
+
     let client = &mut patient.client;
     let lease = request(request::Operation::GrantLease(GrantLease { ttl_ms: 1000 }));
     assert_eq!(
         client.execute(lease).await,
         Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::Malformed, 0)
     );
+
     let invented = Request { session: 1 << 40, sequence: 1, ..write("a", "1") };
     let refused = Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::NotCaughtUp, 0);
     assert_eq!(client.execute(invented).await, refused);
+
     let mut watch = client.kv.watch(WatchRequest::default()).await.unwrap().into_inner();
     assert!(watch.message().await.unwrap().unwrap().error.unwrap().message.contains("no watches"));
 
@@ -246,6 +254,7 @@ async fn what_cannot_work_with_shards_is_refused() {
     assert!(start_error(&nodes.data(1), 0).await.ends_with("holds shards: add `--shards`"));
     let salvaged = cluster::backup::salvage(&nodes.data(1), 1, &nodes.data(1).join("backup"));
     assert!(salvaged.unwrap_err().to_string().contains("holds shards"));
+
     let mut bytes = std::fs::read(&checkpoint).unwrap();
     *bytes.iter_mut().rfind(|byte| **byte == b'x').unwrap() ^= 1;
     std::fs::write(&checkpoint, bytes).unwrap();

@@ -78,6 +78,7 @@ async fn a_session_stream_answers_everything_once() {
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut first = nodes.client(leader).await;
     assert_eq!(first.execute(write("k", "1")).await, nodes::Answer::Done);
+
     for node in [leader, follower] {
         let (sender, mut answers) = open(&mut nodes.client(node).await).await;
         // Each node gets its own range of ids, which are also used as keys.
@@ -86,11 +87,13 @@ async fn a_session_stream_answers_everything_once() {
             sender.try_send(SessionRequest { id, call: call(id) }).unwrap();
         }
         drop(sender);
+
         let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
         while let Some(answer) = timeout(TIMEOUT, answers.message()).await.unwrap().unwrap() {
             *seen.entry(answer.id).or_default() += 1;
             assert!(fits(answer.id, answer.answer.clone()), "{answer:?}");
         }
+
         assert!(seen.values().all(|times| *times == 1), "answered twice");
         assert!(seen.keys().copied().eq(ids), "not everything was answered");
         let last = (node * 8000 + CALLS - 1).to_string();
@@ -133,6 +136,7 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
     let mut client = nodes.client(leader).await;
     let large = "x".repeat(64 << 10);
     assert_eq!(client.execute(write("large", &large)).await, nodes::Answer::Done);
+
     let mut greedy = nodes.client(leader).await;
     let (sender, answers) = open(&mut greedy).await;
     let request = |id| {
@@ -144,6 +148,7 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
     for id in 0..CALLS {
         sender.try_send(request(id)).unwrap();
     }
+
     // Without flow control, the 3,000 calls would write 1,500 keys. With flow control, the node
     // writes half as many keys as the limit on outstanding calls, plus a few more because some
     // answers fit into the connection's flow control windows.
@@ -160,6 +165,7 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
     };
     let keys = timeout(TIMEOUT, comes_to_rest).await.expect("at least 500 keys, and then no more");
     assert!(keys < 700, "{keys} keys were written");
+
     assert_eq!(client.execute(write("k", "1")).await, nodes::Answer::Done);
     drop((sender, answers, greedy));
     nodes.until(leader, |status| status.pending == 0).await;

@@ -226,6 +226,7 @@ fn every_bug_is_hunted_here_or_has_its_test_named() {
         FIGURE_8,
         LATE_RESPONSES,
     ];
+
     let hunted = tables.into_iter().flatten().map(|Row(bug, ..)| *bug);
     let named: Vec<Bug> = hunted.chain(FOUND_ELSEWHERE.map(|(bug, _)| bug)).collect();
     let once: BTreeSet<Bug> = named.iter().copied().collect();
@@ -314,6 +315,7 @@ fn how_long_until_each_bug_is_found() {
         if elsewhere || !asked.is_empty() && !asked.split(',').any(|name| name == bug.name()) {
             continue;
         }
+
         let mut times = Vec::new();
         let mut promises = BTreeSet::new();
         let mut marks = (0, 0);
@@ -335,6 +337,7 @@ fn how_long_until_each_bug_is_found() {
                 }
             }
         }
+
         times.sort_unstable();
         eprintln!("{bug}: found after {times:?} s, by {promises:?}; marks {marks:?}");
     }

@@ -91,6 +91,7 @@ impl Churn {
                 }
             }
         }
+
         self.check_effects();
     }
 
@@ -180,6 +181,7 @@ impl Churn {
                 self.network.restart(id);
             }
         }
+
         for round in 0..40 {
             self.network.settle();
             match self.leader() {
@@ -191,6 +193,7 @@ impl Churn {
             }
             self.check_effects();
         }
+
         let Some(leader) = self.leader() else {
             return Some(format!("nobody leads: {}", self.describe()));
         };
@@ -198,6 +201,7 @@ impl Churn {
         self.network.propose(leader, &["last"]);
         self.network.settle();
         self.check_effects();
+
         let core = self.network.machines[&leader].core();
         let works = core.commit() > before && !core.configuration().is_joint();
         (!works).then(|| format!("n{leader} with {} commits nothing", core.configuration()))

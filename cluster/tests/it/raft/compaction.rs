@@ -168,6 +168,7 @@ impl CompactionRun {
         }
         self.network.effects.clear();
         self.network.lines.clear();
+
         for (id, machine) in &self.network.machines {
             let Some(core) = &machine.raft else { continue };
             let state = &machine.applied;
@@ -175,11 +176,13 @@ impl CompactionRun {
             if state.len() as u64 != claimed {
                 return Err(format!("n{id} claims {claimed} applied and has {}", state.len()));
             }
+
             let common = state.len().min(self.history.len());
             if state[..common] != self.history[..common] {
                 return Err(format!("n{id} has applied something else than others"));
             }
             self.history.extend_from_slice(&state[common..]);
+
             let before = self.lengths.insert(*id, state.len()).unwrap_or(0);
             if state.len() < before {
                 return Err(format!("n{id} went back from {before} to {}", state.len()));
@@ -193,6 +196,7 @@ impl CompactionRun {
         for id in 1..=NODES {
             self.restart(id);
         }
+
         for round in 0..40 {
             if self.leader().is_none() {
                 self.network.elect(1 + round % NODES);
@@ -202,6 +206,7 @@ impl CompactionRun {
                     self.network.timeout(id, Timer::Heartbeat);
                 }
             }
+
             self.network.settle();
             while let Some(SnapshotTransfer { from, to, .. }) =
                 self.network.transfers.front().cloned()
@@ -211,6 +216,7 @@ impl CompactionRun {
             self.network.settle();
             self.check()?;
         }
+
         let lengths: Vec<u64> = (1..=NODES).map(|id| self.network.commit(id)).collect();
         let last = self.leader().map(|id| self.network.machines[&id].core().last().index);
         if last.is_some_and(|last| lengths.iter().all(|length| *length == last)) {

@@ -65,9 +65,11 @@ fn section_6_a_node_takes_requests_from_leaders_and_candidates_it_does_not_know(
         network.event(1, Event::Receive(Message { from, to: 1, term, body }));
         network.sync(1);
     };
+
     let last = Position::default();
     receive(&mut network, 9, 1, Body::Vote { last, forced: false });
     assert_eq!(network.machines[&1].disk.hard_state.vote, Some(9));
+
     let entries = vec![Entry { term: 1, index: 1, payload: Payload::Noop }];
     receive(&mut network, 9, 1, Body::Append { base: last, entries, commit: 0 });
     assert_eq!((network.terms(1), network.machines[&1].core().leader()), (vec![1], Some(9)));
@@ -82,6 +84,7 @@ fn section_6_a_node_without_a_configuration_waits_and_never_campaigns() {
         network.settle();
     }
     assert_eq!((network.role(2), network.machines[&2].core().term()), (Role::Follower, 0));
+
     network.event(2, Event::Receive(Message { from: 1, to: 2, term: 0, body: Body::TimeoutNow }));
     assert_eq!(network.role(2), Role::Follower);
 }
@@ -113,11 +116,13 @@ fn thesis_4_2_2_a_leader_that_removed_itself_may_be_needed_once_more() {
     network.sync(1);
     assert_eq!((voters(&network, 1), network.terms(1).len()), (vec![2], 3));
     assert!(network.machines[&2].core().configuration().is_joint());
+
     network.in_flight.clear();
     network.crash(1);
     network.restart(1);
     network.elect(2);
     assert_eq!(network.role(2), Role::Follower, "n1 has more than n2");
+
     network.elect(1);
     settle_with_heartbeats(&mut network, 1);
     assert_eq!((network.role(1), network.role(2)), (Role::Follower, Role::Leader));
@@ -133,6 +138,7 @@ fn thesis_3_10_only_a_forced_vote_passes_contact_with_the_leader() {
         network.elect(1);
         network.timeout(1, Timer::Heartbeat);
         network.settle();
+
         let last = network.machines[&3].core().last();
         let body = Body::Vote { last, forced };
         network.event(2, Event::Receive(Message { from: 3, to: 2, term: 2, body }));
@@ -145,10 +151,12 @@ fn thesis_3_10_only_a_forced_vote_passes_contact_with_the_leader() {
 fn thesis_3_10_what_was_proposed_before_a_transfer_is_committed_by_either_leader() {
     let mut network = Network::new(3, |_| {});
     network.elect(1);
+
     network.propose(1, &["a", "b"]);
     network.event(1, Event::Transfer { tag: 900, to: Some(2) });
     network.propose(1, &["c"]);
     network.settle();
+
     assert_eq!((network.role(1), network.role(2)), (Role::Follower, Role::Leader));
     assert_eq!((network.commit(2), network.terms(2)), (4, vec![1, 1, 1, 2]));
     assert_eq!(rejections(&network, 1), [Rejection::Transferring]);
@@ -171,6 +179,7 @@ fn raft_dev_2015_single_server_changes() {
         partition(&mut network, &[1, 5], &[2, 3, 4]);
         network.change(1, Change::Promote { id: 5 });
         network.settle();
+
         // n2 is elected, but its no-op reaches no other node.
         [3, 4].iter().for_each(|id| network.timeout(*id, Timer::Contact));
         network.timeout(2, Timer::Election);
@@ -179,12 +188,14 @@ fn raft_dev_2015_single_server_changes() {
             [2, 3, 4].iter().for_each(|id| network.sync(*id));
         }
         assert_eq!(network.role(2), Role::Leader);
+
         network.in_flight.retain(|message| message.to != 4);
         partition(&mut network, &[4], &[2, 3]);
         network.change(2, Change::Remove { id: 1 });
         let refused = rejections(&network, 2).contains(&Rejection::ChangePending);
         assert_eq!((refused, triggered(&network, Bug::SingleChangeNoCommit)), (!buggy, buggy));
         network.settle();
+
         network.cut.clear();
         partition(&mut network, &[1, 4, 5], &[2, 3]);
         [1, 1].iter().for_each(|id| network.timeout(*id, Timer::Election));
@@ -192,6 +203,7 @@ fn raft_dev_2015_single_server_changes() {
         network.elect(1);
         network.propose(1, &["x"]);
         network.settle();
+
         assert_eq!(agree(&network, 1, 2), !buggy, "{bugs:?}");
         assert_eq!(network.role(1) == Role::Leader, buggy);
     }
@@ -207,9 +219,11 @@ fn joint_new_only_lets_two_majorities_decide_apart() {
         network.settle();
         network.propose(1, &["new"]);
         network.settle();
+
         network.elect(2);
         network.propose(2, &["old"]);
         network.settle();
+
         assert_eq!(agree(&network, 1, 2), bugs.is_empty(), "{bugs:?}");
         assert_eq!(triggered(&network, Bug::JointNewOnly), !bugs.is_empty());
     }
@@ -222,16 +236,19 @@ fn joint_stuck_never_ends_after_a_change_of_leader() {
         network.change(1, Change::Remove { id: 3 });
         network.deliver();
         network.sync(2);
+
         network.crash(1);
         network.in_flight.clear();
         network.restart(1);
         network.elect(2);
         settle_with_heartbeats(&mut network, 2);
+
         let stuck = network.machines[&2].core().configuration().is_joint();
         assert_eq!(
             (stuck, triggered(&network, Bug::JointStuck)),
             (!bugs.is_empty(), !bugs.is_empty())
         );
+
         network.change(2, Change::Remove { id: 1 });
         settle_with_heartbeats(&mut network, 2);
         assert_eq!(voters(&network, 2).len(), if stuck { 2 } else { 1 });
@@ -259,11 +276,13 @@ fn removed_disrupts_deposes_leader_after_leader() {
         network.change(1, Change::Remove { id: 3 });
         settle_with_heartbeats(&mut network, 1);
         assert_eq!(voters(&network, 3), [1, 2], "it has heard of its removal");
+
         let term = network.machines[&1].core().term();
         for _ in 0..3 {
             network.timeout(3, Timer::Election);
             network.settle();
         }
+
         let now = network.machines[&1].core().term();
         assert_eq!(now > term, !bugs.is_empty(), "{bugs:?}");
         assert_eq!(network.role(1) == Role::Leader, bugs.is_empty());

@@ -43,6 +43,7 @@ fn section_5_1_a_higher_term_makes_any_node_a_follower() {
         let mut network = Network::new(3, |_| {});
         network.elect(1);
         assert_eq!(network.role(1), Role::Leader);
+
         receive(&mut network, 2, 1, 9, body);
         assert_eq!((network.role(1), network.machines[&1].core().term()), (Role::Follower, 9));
         assert_eq!(network.machines[&1].disk.hard_state, HardState { term: 9, vote: None });
@@ -59,6 +60,7 @@ fn section_5_1_a_stale_request_is_refused_with_the_newer_term() {
     ] {
         let mut network = cluster_with(&[&[1], &[1], &[1]], 5, 100);
         receive(&mut network, 2, 1, 4, body);
+
         let answers = network.sent(1);
         assert_eq!(answers.len(), 1);
         assert_eq!((answers[0].to, answers[0].term), (2, 5));
@@ -81,6 +83,7 @@ fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
     let term = network.machines[&1].core().term();
     let last = network.machines[&1].core().last();
     assert_eq!((term, network.role(1)), (3, Role::Leader));
+
     receive(&mut network, 2, 1, 1, Body::AppendAccepted { matched: last.index });
     receive(&mut network, 2, 1, 1, Body::HeartbeatAnswer { round: 1 });
     assert_eq!(network.commit(1), last.index - 1);
@@ -92,6 +95,7 @@ fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
         receive(&mut network, 2, 1, term - 1, Body::PreVoteAnswer { term, granted: true });
     }
     assert_eq!((network.role(1), network.machines[&1].core().term()), (Role::Candidate, 2));
+
     receive(&mut network, 2, 1, 1, Body::VoteAnswer { granted: true });
     assert_eq!(network.role(1), Role::Candidate);
     receive(&mut network, 2, 1, 2, Body::VoteAnswer { granted: true });
@@ -104,10 +108,12 @@ fn section_5_2_a_node_votes_once_a_term_and_repeats_itself_when_asked_again() {
     let last = Position::default();
     receive(&mut network, 2, 1, 1, Body::Vote { last, forced: false });
     receive(&mut network, 3, 1, 1, Body::Vote { last, forced: false });
+
     network.crash(1);
     network.restart(1);
     receive(&mut network, 4, 1, 1, Body::Vote { last, forced: false });
     receive(&mut network, 2, 1, 1, Body::Vote { last, forced: false });
+
     let votes: Vec<_> = network.sent(1).into_iter().map(|vote| (vote.to, vote.body)).collect();
     let vote = |granted| Body::VoteAnswer { granted };
     assert_eq!(votes, [(2, vote(true)), (3, vote(false)), (4, vote(false)), (2, vote(true))]);
@@ -120,6 +126,7 @@ fn section_5_2_a_candidate_that_hears_the_leader_of_its_term_follows_it() {
     network.deliver_if(|_| true);
     network.deliver_if(|_| true);
     assert_eq!(network.role(1), Role::Candidate);
+
     receive(&mut network, 2, 1, 1, Body::Heartbeat { commit: 0, round: 0 });
     assert_eq!((network.role(1), network.machines[&1].core().leader()), (Role::Follower, Some(2)));
 }
@@ -133,6 +140,7 @@ fn section_5_2_a_split_vote_is_resolved_in_the_next_term() {
     network.cut.extend([(1, 4), (2, 3), (1, 2), (2, 1)]);
     network.settle();
     assert_eq!([1, 2].map(|id| network.role(id)), [Role::Candidate; 2]);
+
     network.cut.clear();
     network.timeout(2, Timer::Election);
     network.settle();
@@ -159,6 +167,7 @@ fn section_5_3_an_old_append_erases_nothing() {
     };
     let body = Body::Append { base: Position::default(), entries: vec![entry(1)], commit: 3 };
     receive(&mut network, 2, 1, 1, body);
+
     assert_eq!(network.terms(1), [1, 1, 1, 1]);
     assert_eq!(network.commit(1), 1, "only what this append has shown to match");
 }
@@ -174,6 +183,7 @@ fn figure_7_a_leader_makes_every_log_its_own() {
         &[1, 1, 1, 4, 4, 4, 4],
         &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
     ];
+
     for append_entries in [1, 3, 100] {
         let logs: Vec<&[Term]> = [LEADER].into_iter().chain(followers).collect();
         let mut network = cluster_with(&logs, 7, append_entries);
@@ -189,13 +199,17 @@ fn figure_7_a_leader_makes_every_log_its_own() {
 #[test]
 fn section_5_4_1_a_vote_goes_only_to_a_log_at_least_as_up_to_date() {
     let cases: [(&[Term], Position, bool); 6] = [
+        // The same log, a longer one, and a shorter one with a later term.
         (&[1, 1, 2], Position { term: 2, index: 3 }, true),
         (&[1, 1, 2], Position { term: 2, index: 4 }, true),
         (&[1, 1, 2], Position { term: 3, index: 1 }, true),
+        // A shorter log of the same term, and a longer one of an earlier term.
         (&[1, 1, 2], Position { term: 2, index: 2 }, false),
         (&[1, 1, 2], Position { term: 1, index: 9 }, false),
+        // Two empty logs are equally up to date.
         (&[], Position { term: 0, index: 0 }, true),
     ];
+
     for (log, last, granted) in cases {
         let mut network = cluster_with(&[log, &[], &[]], 3, 100);
         receive(&mut network, 2, 1, 3, Body::PreVote { term: 4, last });
@@ -212,6 +226,7 @@ fn figure_8_c() -> Network {
     let mut network = cluster_with(&[&[1, 2], &[1, 2], &[1], &[1], &[1, 3]], 3, 1);
     network.crash(5);
     network.timeout(1, Timer::Election);
+
     // Run the election, but hold back the appends, and with them the no-op.
     for _ in 0..8 {
         network.deliver_if(|message| !matches!(message.body, Body::Append { .. }));
@@ -220,6 +235,7 @@ fn figure_8_c() -> Network {
         }
     }
     assert_eq!((network.role(1), network.machines[&1].core().term()), (Role::Leader, 4));
+
     // S4 receives nothing for now. S2 has the entry that precedes the no-op, so S2 accepts the
     // no-op. S3 rejects the no-op and then gets only 2@2.
     network.in_flight.retain(|message| message.to != 4);
@@ -229,6 +245,7 @@ fn figure_8_c() -> Network {
     network.deliver_if(|_| true);
     network.sync(3);
     network.deliver_if(|message| message.from == 3);
+
     let matched = network.machines[&1].core().matched();
     assert_eq!(matched, [(2, 3), (3, 2), (4, 0), (5, 0)].into());
     assert_eq!(network.terms(3), [1, 2]);
@@ -256,12 +273,14 @@ fn section_5_4_2_figure_8_e_an_entry_of_the_leaders_term_commits_all_before_it()
     let mut network = figure_8_c();
     network.settle();
     assert_eq!((network.terms(3), network.commit(1)), (vec![1, 2, 4], 3));
+
     network.crash(1);
     network.restart(5);
     for _ in 0..3 {
         network.elect(5);
         assert_ne!(network.role(5), Role::Leader, "S2 and S3 do not vote for 2@3");
     }
+
     network.elect(2);
     assert_eq!(network.terms(5)[..3], [1, 2, 4]);
 }
@@ -273,6 +292,7 @@ fn section_5_5_a_repeated_append_changes_nothing() {
     network.propose(1, &["a", "b"]);
     let copies: Vec<_> = network.in_flight.iter().cloned().collect();
     network.settle();
+
     let before = network.machines[&2].disk.clone();
     network.in_flight.extend(copies);
     network.settle();
@@ -288,6 +308,7 @@ fn section_8_a_deposed_leader_answers_no_read_and_its_successor_sees_all() {
     network.elect(2);
     network.propose(2, &["new"]);
     network.settle();
+
     network.event(1, Event::Read(vec![1]));
     network.event(2, Event::Read(vec![2]));
     network.settle();
@@ -299,6 +320,7 @@ fn section_8_a_deposed_leader_answers_no_read_and_its_successor_sees_all() {
         (network.effects_of(1, ready), network.effects_of(2, ready)),
         (vec![], vec![(2, 3)])
     );
+
     network.cut.clear();
     network.timeout(2, Timer::Heartbeat);
     network.settle();
@@ -368,6 +390,7 @@ fn figure_13_6_what_follows_the_last_included_entry_is_retained() {
 
 #[test]
 fn figure_13_7_a_log_without_the_last_included_entry_is_discarded() {
+    // Two logs that end before the snapshot, and one with another term at its index.
     for log in [&[1][..], &[1, 2], &[1, 1, 1, 1, 1]] {
         let network = figure_13(log, 0, 3);
         let core = network.machines[&2].core();
@@ -395,9 +418,11 @@ fn section_7_each_server_takes_snapshots_on_its_own_and_only_of_what_is_committe
     network.settle();
     network.timeout(1, Timer::Heartbeat);
     network.settle();
+
     network.propose(1, &["c"]);
     network.snapshot(2);
     network.settle();
+
     let first = |id| network.machines[&id].core().first();
     assert_eq!([first(1), first(2), first(3)], [1, 4, 1], "nobody else compacts, and c stays");
     assert_eq!(network.machines[&2].core().snapshot().unwrap().last.index, 3);

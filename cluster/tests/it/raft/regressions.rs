@@ -77,6 +77,7 @@ fn etcd_8243_a_node_of_a_lower_term_takes_part_in_elections() {
             network.restart(leader);
             network.elect(next);
         }
+
         network.crash(1);
         network.cut.clear();
         let terms = [2, 3].map(|id| network.machines[&id].core().term());
@@ -136,6 +137,7 @@ fn etcd_13527_a_leader_with_a_stalled_disk_beats_on_and_then_steps_down() {
     let mut network = Network::new(3, |config| config.election_beats = 3);
     network.elect(1);
     network.propose(1, &["a"]);
+
     let mut beats = 0;
     while network.role(1) == Role::Leader {
         beats += 1;
@@ -143,9 +145,11 @@ fn etcd_13527_a_leader_with_a_stalled_disk_beats_on_and_then_steps_down() {
         network.timeout(1, Timer::Heartbeat);
         network.deliver();
     }
+
     let heartbeats = network.sent(1).into_iter();
     let heartbeats = heartbeats.filter(|m| matches!(m.body, Body::Heartbeat { .. })).count();
     assert!(beats > 3 && heartbeats >= 2 * 3, "{beats} {heartbeats}");
+
     // A node with a stalled disk does not campaign either.
     let before = network.effects.len();
     for _ in 0..3 {
@@ -168,6 +172,7 @@ fn etcd_14143_a_heartbeat_tells_what_is_committed() {
     network.propose(1, &["a"]);
     network.settle();
     assert_eq!((network.commit(1), network.commit(2), network.commit(3)), (2, 1, 1));
+
     heartbeat(&mut network, 1);
     assert_eq!((network.commit(2), network.commit(3)), (2, 2));
 }
@@ -177,6 +182,7 @@ fn etcd_14143_a_heartbeat_tells_what_is_committed() {
 fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
     let mut network = cluster_with_lagging_node();
     assert_eq!(network.transfers.len(), 1, "a snapshot is on its way, and stays there");
+
     for _ in 0..20 {
         let before = network.sent(1).len();
         heartbeat(&mut network, 1);
@@ -186,6 +192,7 @@ fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
             assert!(matches!(to_it[..], [Message { body: Body::Heartbeat { .. }, .. }]));
         }
     }
+
     network.propose(1, &["d"]);
     network.settle();
     assert_eq!((network.role(1), network.commit(1)), (Role::Leader, 5));
@@ -201,9 +208,11 @@ fn camunda_6269_a_node_answers_while_it_receives_a_snapshot() {
     for _ in 0..5 {
         heartbeat(&mut network, 1);
     }
+
     let answers = network.sent(3).split_off(before);
     assert_eq!(answers.len(), 5);
     assert!(answers.iter().all(|m| matches!(m.body, Body::HeartbeatAnswer { .. })));
+
     assert!(network.end_transfer(1, 3, true));
     network.settle();
     assert_eq!(network.machines[&3].applied, network.machines[&1].applied);
@@ -218,6 +227,7 @@ fn raft_rs_392_what_is_committed_while_applying_is_applied_once_and_in_order() {
     let mut raft = Raft::new(config, Recovered::default());
     let mut effects = Vec::new();
     raft.start(&mut effects);
+
     let payload = Payload::Noop;
     let entry = |index| Entry { term: 1, index, payload: payload.clone() };
     let append = |first: Index, last: Index| {
@@ -226,6 +236,7 @@ fn raft_rs_392_what_is_committed_while_applying_is_applied_once_and_in_order() {
             Body::Append { base, entries: (first..=last).map(entry).collect(), commit: last };
         Event::Receive(Message { from: 1, to: 2, term: 1, body })
     };
+
     // Entries are applied two at a time. Meanwhile, appends advance the commit index, an old append
     // is redelivered, and a sync completes late.
     for event in [append(1, 5), append(6, 6), append(1, 3), Event::ApplyMore, append(7, 9)] {
@@ -235,6 +246,7 @@ fn raft_rs_392_what_is_committed_while_applying_is_applied_once_and_in_order() {
     while raft.more_to_apply() {
         raft.step(Event::ApplyMore, &mut effects);
     }
+
     let slices = effects.iter().filter_map(|effect| match effect {
         Effect::Apply(entries) => Some(entries.iter().map(|entry| entry.index)),
         _ => None,
@@ -254,6 +266,7 @@ fn openraft_1795_entries_follow_the_base_they_are_sent_with() {
     heartbeat(&mut network, 1);
     assert!(network.end_transfer(1, 3, true));
     network.settle();
+
     let mut appends = 0;
     for message in network.sent(1) {
         if let Body::Append { base, entries, .. } = message.body {
@@ -271,15 +284,18 @@ fn openraft_1795_entries_follow_the_base_they_are_sent_with() {
 fn openraft_1770_a_returning_node_deposes_nobody() {
     let mut network = Network::new(3, |_| {});
     network.elect(1);
+
     network.isolate(3);
     for _ in 0..5 {
         campaign(&mut network, 3);
     }
+
     network.in_flight.clear();
     network.cut.clear();
     network.timeout(3, Timer::Election);
     network.settle();
     heartbeat(&mut network, 1);
+
     assert_eq!((network.role(1), network.machines[&3].core().term()), (Role::Leader, 1));
     assert_eq!(network.machines[&3].core().leader(), Some(1));
 }
@@ -293,16 +309,19 @@ fn openraft_898_a_wiped_follower_harms_nobody() {
     network.elect(1);
     network.propose(1, &["a", "b"]);
     network.settle();
+
     network.crash(3);
     network.machine(3).disk = Recovered::default();
     network.restart(3);
     for _ in 0..10 {
         heartbeat(&mut network, 1);
     }
+
     network.propose(1, &["c"]);
     network.settle();
     heartbeat(&mut network, 1);
     assert_eq!((network.role(1), network.commit(1), network.commit(2)), (Role::Leader, 4, 4));
+
     network.elect(2);
     heartbeat(&mut network, 2);
     assert_eq!(network.terms(3), network.terms(2));
@@ -322,6 +341,7 @@ fn openraft_511_an_append_from_before_the_base_erases_nothing() {
     network.settle();
     let core = network.machines[&2].core();
     assert_eq!((core.first(), core.last().index), (4, 4));
+
     let base = Position { term: 1, index: 1 };
     receive(&mut network, 1, 2, 1, Body::Append { base, entries: Vec::new(), commit: 0 });
     assert_eq!(network.machines[&2].core().last().index, 4);
@@ -339,11 +359,13 @@ fn hashicorp_524_a_removed_node_disrupts_nobody() {
         if !hears {
             network.isolate(3);
         }
+
         network.change(1, Change::Remove { id: 3 });
         network.settle();
         heartbeat(&mut network, 1);
         network.cut.clear();
         assert_eq!(network.machines[&1].core().configuration().voters, [1, 2].into());
+
         let term = network.machines[&1].core().term();
         for _ in 0..5 {
             campaign(&mut network, 3);
@@ -352,6 +374,7 @@ fn hashicorp_524_a_removed_node_disrupts_nobody() {
         }
         (network.role(1), network.machines[&1].core().term()) == (Role::Leader, term)
     };
+
     assert!(undisturbed(Bugs::NONE, true) && undisturbed(Bugs::NONE, false));
     assert!(!undisturbed(Bug::RemovedDisrupts.into(), true));
 }
@@ -363,6 +386,7 @@ fn hashicorp_606_a_former_leader_may_be_elected_again() {
     let mut network = Network::new(3, |_| {});
     network.elect(1);
     heartbeat(&mut network, 1);
+
     // n1 gets no answer for two timeouts, but the other nodes have just heard from it.
     network.cut.extend([(2, 1), (3, 1)]);
     network.timeout(1, Timer::Heartbeat);
@@ -370,6 +394,7 @@ fn hashicorp_606_a_former_leader_may_be_elected_again() {
     network.timeout(1, Timer::Election);
     network.timeout(1, Timer::Election);
     assert_eq!(network.role(1), Role::Follower);
+
     network.cut.clear();
     network.timeout(1, Timer::Election);
     network.settle();
@@ -383,11 +408,13 @@ fn hashicorp_609_an_answer_to_a_pre_vote_is_no_contact() {
     let mut network = Network::new(3, |_| {});
     network.elect(1);
     heartbeat(&mut network, 1);
+
     network.isolate(1);
     network.timeout(2, Timer::Contact);
     let before = network.effects.len();
     network.timeout(2, Timer::Election);
     network.settle();
+
     let contacts = network.effects[before..].iter();
     let contacts = contacts.filter(|(_, effect)| *effect == Effect::SetTimer(Timer::Contact));
     assert_eq!(contacts.count(), 0, "n3 refused, which proves nothing");
@@ -406,6 +433,7 @@ fn consul_866_what_a_snapshot_covers_leaves_the_disk() {
         network.settle();
         assert_eq!(network.machines[&1].disk.log.len(), 2);
     }
+
     let name = "a_compacted_log_keeps_what_follows_and_the_vote_and_loses_its_old_segments";
     is_tested_in("src/wal/compaction_tests.rs", name);
 }

@@ -20,6 +20,7 @@ fn relays_and_the_reads_of_learners_keep_every_promise() {
     let are_enough = |[passed_on, chosen, learner_reads]: [usize; 3]| {
         passed_on > 30_000 && chosen > 300 && learner_reads > 30
     };
+
     for seed in 0..30 {
         // Tracing is slow, and only serves the counts.
         let trace = if are_enough(counts) { 0 } else { usize::MAX };
@@ -31,6 +32,7 @@ fn relays_and_the_reads_of_learners_keep_every_promise() {
             *count += outcome.trace.iter().filter(|line| line.contains(text)).count();
         }
     }
+
     assert!(are_enough(counts), "{counts:?}");
 }
 

@@ -138,6 +138,7 @@ fn snapshot_keeps_config_leads_with_two_votes_of_five() {
         };
         let mut network = Network::new(3, adjust);
         network.elect(1);
+
         network.isolate(3);
         for id in [4, 5] {
             network.join(id, adjust);
@@ -147,6 +148,7 @@ fn snapshot_keeps_config_leads_with_two_votes_of_five() {
         network.change(1, Change::Voters((1..=5).collect()));
         network.settle();
         network.snapshot(1);
+
         network.cut.clear();
         for _ in 0..3 {
             network.timeout(1, Timer::Heartbeat);
@@ -154,6 +156,7 @@ fn snapshot_keeps_config_leads_with_two_votes_of_five() {
         }
         assert!(network.end_transfer(1, 3, true), "n3 needs the snapshot");
         network.settle();
+
         network.cut.extend([1, 4, 5].into_iter().flat_map(|id| [(3, id), (id, 3)]));
         network.elect(3);
         let leads = network.role(3) == Role::Leader;
@@ -312,6 +315,7 @@ fn readindex_no_term_misses_what_the_last_leader_acknowledged() {
         }
         network.deliver_if(|message| message.to == 1);
         assert_eq!((network.commit(1), network.commit(2)), (2, 1));
+
         network.in_flight.clear();
         [1, 2, 3].into_iter().for_each(|id| network.timeout(id, Timer::Contact));
         network.timeout(2, Timer::Election);
@@ -321,6 +325,7 @@ fn readindex_no_term_misses_what_the_last_leader_acknowledged() {
         }
         network.deliver();
         assert_eq!(network.role(2), Role::Leader);
+
         network.event(2, Event::Read(vec![7]));
         network.deliver();
         let missed = reads(&network, 2).first().is_some_and(|index| *index < 2);
@@ -400,22 +405,26 @@ fn a_node_survives_losing_what_it_had_committed() {
     network.propose(1, &["a", "b"]);
     network.settle();
     assert_eq!((network.commit(1), network.commit(3)), (3, 0));
+
     // n3 has only the first entry, but wins the election.
     network.cut.clear();
     network.isolate(1);
     network.elect(3);
     network.propose(3, &["x", "y", "z"]);
     network.settle();
+
     network.cut.clear();
     network.propose(3, &["!"]);
     for _ in 0..3 {
         network.timeout(3, Timer::Heartbeat);
         network.settle();
     }
+
     network.event(1, Event::Read(vec![7]));
     let applied: Vec<u64> = network.machines[&1].applied.iter().map(|entry| entry.index).collect();
     assert_eq!(applied, [1, 2, 3, 4, 5, 6], "each index once");
     assert_eq!(network.terms(1), network.terms(3));
+
     let marks = network.effects_of(2, |effect| match effect {
         Effect::Mark(bug, mark) => Some((*bug, *mark)),
         _ => None,

@@ -69,9 +69,11 @@ impl Script {
         if let Some(command) = command.strip_prefix("quiet ") {
             return self.run(command).map(|_| Vec::new());
         }
+
         let words: Vec<&str> = command.split_whitespace().collect();
         let (verb, rest) = words.split_first().ok_or("an empty command")?;
         self.network.lines.clear();
+
         match *verb {
             "cluster" => {
                 self.settings = settings(&rest[1..])?;
@@ -125,6 +127,7 @@ impl Script {
             "status" => self.status(),
             _ => return Err(format!("unknown command `{command}`")),
         }
+
         Ok(std::mem::take(&mut self.network.lines))
     }
 
@@ -224,5 +227,6 @@ fn settings(words: &[&str]) -> Result<Settings, String> {
             _ => return Err(format!("unknown setting `{name}`")),
         }
     }
+
     Ok(settings)
 }

@@ -148,6 +148,7 @@ fn a_cluster_that_loses_its_majority_until_all_heals_keeps_the_promise_of_progre
     let plan = short(1, 3);
     let quiet = simulate(&Plan { actions: Some(Vec::new()), ..plan.clone() });
     assert_eq!((quiet.violation, quiet.facts.crashes <= 1), (None, true));
+
     let down = Plan { actions: Some(vec![(MS, crash(1)), (MS, crash(2))]), ..plan };
     let down = simulate(&down);
     assert_eq!((down.violation, down.facts.crashes >= 2), (None, true));
@@ -170,10 +171,12 @@ fn a_failing_seed_shrinks_to_the_actions_it_needs() {
         outcome.violation.map(|violation| (plan, violation.promise, outcome.actions.len()))
     };
     let (plan, promise, before) = (0..20).find_map(failing).expect("a seed that fails");
+
     let same = |outcome: &Outcome| {
         outcome.violation.as_ref().is_some_and(|violation| violation.promise == promise)
     };
     let (small, outcome) = shrink(&plan, 60, same).expect("it fails again");
+
     let actions = small.actions.clone().expect("they are named");
     assert!(actions.len() < before, "{actions:?}");
     assert_eq!(simulate(&small), outcome, "what is left fails by itself");

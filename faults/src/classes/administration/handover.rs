@@ -201,10 +201,12 @@ mod tests {
         let switched = ShardMap::new(3, shards.clone(), Some(shard(2, "m", "", 3)));
         let after = ShardMap::new(4, shards, None);
         assert!(!before.has_completed(2) && !switched.has_completed(2) && after.has_completed(2));
+
         let started = StartedHandover { before: before.clone(), group: 2 };
         let proof = prove(&started, &after);
         assert!(proof.effective);
         assert_eq!(proof.reason, "keys m.. went from group 1 on n1 to group 2 on n3");
+
         assert!(!prove(&started, &before).effective);
         assert!(!prove(&StartedHandover { before: after.clone(), group: 2 }, &after).effective);
     }

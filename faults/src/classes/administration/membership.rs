@@ -122,6 +122,7 @@ impl Fault for Membership {
                 let reason = "there was no node to remove".to_owned();
                 return Ok(Evidence { effective: false, reason, evidence: Value::Null });
             };
+
             if seen.is_null() {
                 // If a node cannot be replaced, the injection did not remove it. Another attempt
                 // would fail too.
@@ -131,6 +132,7 @@ impl Fault for Membership {
                 // The injection failed, so it is unknown whether the nodes were removed.
                 administration.remove_all(context.nodes).await?;
             }
+
             let mut replaced = Vec::new();
             let mut members_after = Members::default();
             for &node in context.nodes {
@@ -140,6 +142,7 @@ impl Fault for Membership {
             for &node in context.nodes {
                 members_after = administration.admit(node).await?;
             }
+
             Ok(prove(seen, &replaced, &members_after))
         })
     }
@@ -212,6 +215,7 @@ fn prove_replacement(
     if after_removal.voter(node).is_some() {
         return Err(format!("{node} still voted after its removal"));
     }
+
     match after_admission.voter(node) {
         Some(member) if after_admission.index > after_removal.index => Ok(format!(
             "{node} left as of entry {}; {member} votes as of entry {}",
@@ -250,18 +254,27 @@ mod tests {
         let new = sighting(21, ProcessState::Running);
         let without = members(7, &[(1, 0), (3, 0)]);
         let with = members(9, &[(1, 0), (2, 1), (3, 0)]);
+
         let proof = prove(&seen(&without, &gone), std::slice::from_ref(&new), &with);
         assert!(proof.effective, "{}", proof.reason);
         assert_eq!(proof.reason, "n2 left as of entry 7; n2, incarnation 2 votes as of entry 9");
+
         let still = members(7, &[(1, 0), (2, 0), (3, 0)]);
         let older = members(6, &[(1, 0), (2, 1), (3, 0)]);
         for (seen, replaced, with) in [
+            // The injection failed.
             (Value::Null, &new, &with),
+            // The old process was not seen to end.
             (json!({"without": without, "gone": []}), &new, &with),
+            // The node still voted after its removal.
             (seen(&still, &gone), &new, &with),
+            // The old process still runs.
             (seen(&without, &sighting(20, ProcessState::Running)), &new, &with),
+            // The replacement is the old process.
             (seen(&without, &gone), &gone, &with),
+            // The node does not vote again.
             (seen(&without, &gone), &new, &without),
+            // The node votes only in a list from before its removal.
             (seen(&without, &gone), &new, &older),
         ] {
             let proof = prove(&seen, std::slice::from_ref(replaced), with);

@@ -110,10 +110,12 @@ impl Fault for Restore {
             let options = context.options_or_default::<RestoreOptions>()?;
             let pause = Duration::from_millis(options.pause_ms.unwrap_or(DEFAULT_PAUSE_MS));
             let mut random = Random::new(context.entry.seed, BACKUP_STREAM);
+
             let end = Instant::now() + context.entry.duration;
             let time_left = || end.saturating_duration_since(Instant::now());
             // The first backup may outlast the entry, or else a slow machine would never finish one.
             let mut backup_limit = Duration::MAX;
+
             loop {
                 let mode = options.mode.or(random.weighted(&MODES)).unwrap_or(BackupMode::Copy);
                 let nodes: Vec<_> = context.nodes.iter().map(|node| (1, *node)).collect();
@@ -122,6 +124,7 @@ impl Fault for Restore {
                 // `None` asks the node that lags most, which is the likeliest to serve a wrong
                 // backup.
                 let first_asked = if prefers_lagging_node { None } else { drawn };
+
                 let outcome = tokio::select! {
                     biased;
                     outcome = backups.restore(mode, first_asked) => outcome,
@@ -130,6 +133,7 @@ impl Fault for Restore {
                 if let Some(outcomes) = seen.as_array_mut() {
                     outcomes.push(json!(outcome));
                 }
+
                 let wait = pause.max(Duration::from_millis(1)).min(time_left());
                 let is_interrupted = !context.sleep(wait).await;
                 if is_interrupted || time_left().is_zero() {
@@ -194,9 +198,11 @@ mod tests {
         let cut = json!({"outcome": "unusable", "at": 5, "reason": "cut"});
         let read =
             json!({"outcome": "restored", "number": 1, "from": 1, "until": 2, "changes": {}});
+
         let nothing = prove(&json!([slow, down]));
         assert!(!nothing.effective && !prove(&Value::Null).effective);
         assert_eq!(nothing.reason, "no backup was restored: no leader");
+
         assert!(prove(&json!([cut])).effective);
         let proof = prove(&json!([down, read]));
         assert_eq!((proof.effective, &*proof.reason), (true, "backups restored and read: 1 of 2"));

@@ -161,6 +161,7 @@ async fn heal(
         turned_back.push(disks(context)?.flip_back(node).await?);
     }
     let restarted = context.restart_all().await?;
+
     let (effective, reason) = if hits.is_empty() {
         (false, "no node had a file that may be damaged".to_owned())
     } else if let Some(node) = first_not_running(context.nodes, &restarted) {
@@ -174,6 +175,7 @@ async fn heal(
         };
         (true, format!("{all} nodes were started on {what}, {refused} of them refused"))
     };
+
     let evidence = json!({ "hits": hits, "turned_back": turned_back, "restarted": restarted });
     Ok(Evidence { effective, reason, evidence })
 }

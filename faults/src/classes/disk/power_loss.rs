@@ -261,15 +261,18 @@ impl Fault for PowerLoss {
             let PowerLossOptions { slow_ms, torn, after_rename_ms, .. } =
                 context.options_or_default()?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
+
             let mut seen = SeenAtPowerLoss::default();
             match after_rename_ms.map(Duration::from_millis) {
                 Some(wait) => seen.crash_points = await_crash_points(context, wait).await?,
                 None => sleep(slow_time(slow_ms, context.entry.seed)).await,
             }
+
             command_all(context, DiskCommand::Hang).await?;
             seen.switch_power(context, PowerStep::Off).await?;
             seen.killed = kill_together(context).await?;
             seen.switch_power(context, PowerStep::Reset).await?;
+
             let disks = disks(context)?;
             let losses = context.nodes.iter().map(|&node| -> TryFuture<'_, NodeReply> {
                 // Each disk has its own seed, so that the disks lose different data.
@@ -281,6 +284,7 @@ impl Fault for PowerLoss {
             });
             seen.lost = run_all(losses.collect()).await.into_iter().collect::<Result<_, _>>()?;
             seen.lost.sort_by_key(|reply| reply.node);
+
             for &node in context.nodes {
                 let files = disks.watch(node, WatchCommand::LostFiles).await?.lost_files;
                 if !files.is_empty() {
@@ -326,12 +330,14 @@ async fn await_crash_points(
     let disks = disks(context)?;
     let end = Instant::now() + limit;
     let mut random = Random::new(context.entry.seed, CRASH_POINT_STREAM);
+
     let mut held_before = Vec::new();
     for &node in context.nodes {
         let syncs = random.weighted(&SYNCS_AFTER_RENAME).unwrap_or(1);
         let reply = disks.tell(node, DiskCommand::HangAfterRename { syncs }).await?;
         held_before.push((node, reply.figures.held));
     }
+
     let mut reached = Vec::new();
     for (node, held) in held_before {
         loop {
@@ -361,6 +367,7 @@ fn prove(
     let mismatched_disk = seen.lost.iter().find(|reply| {
         reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
     });
+
     // A stop between two disk operations tests the recovery, even if nothing is lost.
     let aims_at_disk = |aim: Aim| aim.any_of.iter().all(Moment::is_on_disk);
     let mut is_all_synced = false;
@@ -376,6 +383,7 @@ fn prove(
     } else {
         (true, describe_loss(total, &seen.files))
     };
+
     let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "all_synced": is_all_synced, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
     Evidence { effective, reason, evidence }
 }

@@ -166,6 +166,7 @@ impl Fault for ClientCut {
             let network = context.environment.network();
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
             let rule = how.rule(hold.seeded(context.entry.seed));
+
             let mut plan = NetworkPlan::default();
             match how.whom {
                 ClientScope::All => {
@@ -177,6 +178,7 @@ impl Fault for ClientCut {
                     plan.connections.extend(chosen.into_iter().map(|id| (id, rule)));
                 }
             }
+
             let ids: Vec<u64> = plan.connections.keys().copied().collect();
             let applied = context.add_plan(plan).await?;
             let connections = connection_bytes(&network.client_connections(), &ids);
@@ -279,6 +281,7 @@ fn prove_one(
             || (how.holds_answers() && answers_after != answers_before);
         !has_leaked
     };
+
     let (effective, reason) = if before.is_empty() {
         (false, "it never took effect".to_owned())
     } else if !before.iter().all(passed_nothing) {
@@ -288,6 +291,7 @@ fn prove_one(
     } else {
         (true, format!("nothing passed over the connection, {held} bytes waited"))
     };
+
     let evidence = json!({ "wires": deltas, "before": before, "after": after });
     Evidence { effective, reason, evidence }
 }
@@ -308,6 +312,7 @@ mod tests {
         assert!(
             prove_all(&delta(LinkCounters { dialled: 1, ..LinkCounters::default() })).effective
         );
+
         assert!(!prove_all(&delta(LinkCounters::default())).effective);
         assert!(!prove_all(&delta(LinkCounters { forwarded_bytes: 1, ..tried })).effective);
         assert!(!prove_all(&delta(LinkCounters { ends: 1, ..tried })).effective);
@@ -321,6 +326,7 @@ mod tests {
         let before = ConnectionBytes { id: 7, passed: [1, 1] };
         let asked = ConnectionBytes { id: 7, passed: [9, 1] };
         assert!(prove_one(how, &tried, &[before], &[asked]).effective);
+
         let answered = ConnectionBytes { id: 7, passed: [1, 2] };
         assert!(!prove_one(how, &tried, &[before], &[answered]).effective);
         assert!(!prove_one(how, &tried, &[before], &[]).effective);

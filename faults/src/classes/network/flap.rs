@@ -126,6 +126,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let held_bytes = traffic::total(deltas, |counters| counters.held_bytes);
     let hung = traffic::total(deltas, |counters| counters.hung);
     let evidence = json!({ "wires": deltas });
+
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())
     } else if leaked > 0 {
@@ -164,6 +165,7 @@ mod tests {
         assert!(prove(&[delta(good)]).effective);
         let hung = LinkCounters { flaps: 2, hung: 1, ..LinkCounters::default() };
         assert!(prove(&[delta(hung)]).effective);
+
         assert!(!prove(&[]).effective);
         assert!(!prove(&[delta(LinkCounters { leaked_bytes: 1, ..good })]).effective);
         assert!(!prove(&[delta(good), delta(LinkCounters { flaps: 1, ..good })]).effective);

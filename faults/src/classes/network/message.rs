@@ -179,6 +179,7 @@ fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
         reordered: sum.reordered + link.reordered,
         replayed: sum.replayed + link.replayed,
     });
+
     let MessageCounts {
         dropped_requests, dropped_replies, duplicated, reordered, replayed, ..
     } = all;
@@ -190,6 +191,7 @@ fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
              {reordered} came after later ones, {replayed} old ones came again"
         ),
     };
+
     let links: Vec<Value> =
         counts.iter().map(|(link, c)| json!({"link": link, "counts": c})).collect();
     Evidence {

@@ -207,6 +207,7 @@ impl Fault for Partition {
             CHOICES.into_iter().filter(|&(_, (shape, target))| fits(shape, target)).collect();
         let (shape, target) =
             random.weighted(&choices).unwrap_or((PartitionShape::Isolate, Target::Leader));
+
         // Most partitions last long enough for the other nodes to elect a leader and accept writes.
         let long = Duration::from_millis(1500)..Duration::from_secs(4);
         let duration = match random.below(100) {
@@ -217,6 +218,7 @@ impl Fault for Partition {
             10..90 => random.between(long.start, long.end),
             _ => random.between(long.end, Duration::from_secs(6)),
         };
+
         let heal = random.weighted(&[(60, Heal::Deliver), (20, Heal::Mixed), (20, Heal::Cut)]);
         let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
         let how = json!(PartitionOptions { accept, side: Vec::new(), from: None });
@@ -238,6 +240,7 @@ impl Fault for Partition {
         if from.is_some() && !isolates_one_node {
             return Err("`from` needs the shape `isolate` and a target of one node".to_owned());
         }
+
         if !matches!(accept, AcceptPolicy::Serve | AcceptPolicy::Hang) {
             return Err(
                 "over a held link a caller can only be `serve`d late or left to `hang`".to_owned()
@@ -249,6 +252,7 @@ impl Fault for Partition {
                 "no majority is left; the system claims to survive without {most} nodes"
             ));
         }
+
         let is_split = entry.shape == Some(PartitionShape::Split);
         let has_side = !side.is_empty();
         if is_split != has_side {

@@ -77,6 +77,7 @@ impl SlowOptions {
     fn check(&self) -> Result<(), String> {
         let Self { latency_ms, jitter_ms, slice_bytes, slice_pause_ms, stall_percent, .. } = *self;
         let longest = latency_ms.max(jitter_ms).max(slice_pause_ms);
+
         // Any seed will do for this check.
         if !self.rule(0).is_slow() {
             return Err("it asks for nothing: try `\"how\": {\"latency_ms\": 100}`".to_owned());
@@ -98,6 +99,7 @@ impl SlowOptions {
         if stall_percent > 100 {
             return Err("`stall_percent` is at most 100".to_owned());
         }
+
         Ok(())
     }
 
@@ -267,6 +269,7 @@ mod tests {
                 *count += u32::from(asks);
             }
         }
+
         assert!(kinds.iter().all(|&count| count > 20), "{kinds:?}");
     }
 

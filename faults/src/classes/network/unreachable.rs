@@ -170,11 +170,13 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let refused = traffic::total(deltas, |counters| counters.refused);
     let accepted_to_identify = traffic::total(deltas, |counters| counters.taken);
     let reset = traffic::total(deltas, |counters| counters.reset);
+
     // The proxy tests each port at the beginning and at the end of the fault, and `closed`
     // counts the probes that were refused.
     let refused_both_probes = deltas.iter().all(|delta| delta.counters.closed >= 2);
     let is_portless = |delta: &TrafficDelta| delta.counters.closed == 0;
     let evidence = json!({ "wires": deltas });
+
     let (effective, reason) = match accept {
         _ if deltas.is_empty() => (false, "it never took effect".to_owned()),
         _ if opened > 0 => (false, format!("{opened} connections got through")),
@@ -230,6 +232,7 @@ mod tests {
             closed: 2,
             ..LinkCounters::default()
         };
+
         for accept in [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset] {
             assert!(proof(accept, all), "{accept:?}");
             assert!(!proof(accept, LinkCounters { opened: 1, ..all }), "{accept:?}");
@@ -242,6 +245,7 @@ mod tests {
             !proof(AcceptPolicy::Refuse, LinkCounters { closed: 1, ..all }),
             "it let somebody in"
         );
+
         let taken = LinkCounters { taken: 1, ..LinkCounters::default() };
         for (accept, enough) in
             [(AcceptPolicy::Hang, true), (AcceptPolicy::Refuse, true), (AcceptPolicy::Reset, false)]
@@ -250,6 +254,7 @@ mod tests {
             assert!(!proof(accept, LinkCounters { opened: 1, ..taken }), "{accept:?}");
         }
         assert!(!prove(AcceptPolicy::Hang, &[]).effective);
+
         assert!(
             proof(AcceptPolicy::Refuse, LinkCounters { closed: 0, ..all }),
             "on a packet network"
@@ -265,6 +270,7 @@ mod tests {
         let links: Vec<Link> = plan.rules.keys().copied().collect();
         assert_eq!(links, [1, 3].map(|from| Link::new(NodeId(from), NodeId(2))));
         assert!(plan.rules.values().all(|rule| rule.accept == AcceptPolicy::Hang && !rule.holds()));
+
         let cut = how.plan(&nodes, &[NodeId(2)], LinkRule::hold(Heal::Cut));
         assert_eq!(cut.rules[&Link::new(NodeId(2), NodeId(1))].accept, AcceptPolicy::Serve);
         assert_eq!(cut.rules.len(), 4, "connections are two links");

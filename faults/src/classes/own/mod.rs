@@ -96,12 +96,14 @@ impl OwnClass {
             target,
             lasts,
         };
+
         let mut known = KNOWN.lock();
         for &class in known.iter() {
             if class.name == name && *class == with_name(class.name) {
                 return class;
             }
         }
+
         let class: &Self = Box::leak(Box::new(with_name(name.to_owned().leak())));
         known.push(class);
         class

@@ -55,6 +55,7 @@ impl Player<'_> {
             kill_all(self.context).await;
             are_taken_out = true;
         }
+
         let mut reasons = Vec::new();
         let mut returned = Vec::new();
         let mut why_ineffective = None;
@@ -68,6 +69,7 @@ impl Player<'_> {
             } else {
                 self.context.environment.restart(node).await?
             };
+
             let printed = self.run(CommandStep::CaughtUp, node, "").await?;
             self.commands.permit_exit(node, false);
             let what =
@@ -75,6 +77,7 @@ impl Player<'_> {
             reasons.push(statement(node, &format!("{what}, and has caught up"), &printed));
             returned.push(process);
         }
+
         let mut evidence =
             json!({ "removed": seen["removed"], "gone": seen["gone"], "returned": returned });
         if self.changes_members() {

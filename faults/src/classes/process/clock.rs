@@ -321,6 +321,7 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
     let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
     let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
+
     let wrong_wall_reads: u64 = differences.iter().map(|difference| difference.wall_off).sum();
     let has_drifted = |difference: &&Difference| {
         let has_read_wrong_time = difference.steady_off > 0;
@@ -328,6 +329,7 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
         has_read_wrong_time && difference.steady_gained_us.signum() == requested_direction
     };
     let drifted = differences.iter().filter(has_drifted).count();
+
     let (effective, reason) = if differences.is_empty() {
         (false, "it never took effect".to_owned())
     } else if how.step_ms != 0 && wrong_wall_reads == 0 {

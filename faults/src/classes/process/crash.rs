@@ -138,9 +138,11 @@ impl Fault for Crash {
             (45, CrashPattern::Loop),
         ];
         let kind = random.weighted(&kinds).unwrap_or(CrashPattern::Loop);
+
         let targets_leader = random.chance(60);
         let kills_in_loop = 2 + u32::try_from(random.below(4)).unwrap_or(0);
         let base_duration = random.between(Duration::from_millis(300), Duration::from_secs(1));
+
         let target = match kind {
             CrashPattern::Together | CrashPattern::Rolling => Target::All,
             CrashPattern::Loop if targets_leader => Target::Leader,
@@ -151,6 +153,7 @@ impl Fault for Crash {
             CrashPattern::Rolling => base_duration * u32::try_from(nodes).unwrap_or(1),
             CrashPattern::Loop => base_duration * 3,
         };
+
         let times = matches!(kind, CrashPattern::Loop).then_some(kills_in_loop);
         let how = CrashOptions { kind, times };
         let load = how.load(target.size(nodes), budget);
@@ -264,10 +267,12 @@ async fn crash_again(
     let mut kills = KillsAndRestarts::deserialize(&*seen).unwrap_or_default();
     let mut random = Random::new(context.entry.seed, LOOP_STREAM);
     let pause = context.entry.duration / times.max(1);
+
     for _ in 1..times {
         if !context.sleep(pause).await {
             return Ok(());
         }
+
         let attempts = context.nodes.iter().map(|&node| {
             let uptime = random.between(Duration::ZERO, MAX_UPTIME);
             let attempt: BoxFuture<'_, _> =
@@ -283,6 +288,7 @@ async fn crash_again(
         }
         *seen = json!(kills);
     }
+
     context.sleep(pause).await;
     Ok(())
 }
@@ -321,6 +327,7 @@ fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Evide
         back.is_some_and(|back| back.state == ProcessState::Running && is_new(back))
     };
     let wanted = usize::try_from(how.times.unwrap_or(1)).unwrap_or(1);
+
     let (effective, reason) = if killed.is_empty() {
         (false, "no node was killed".to_owned())
     } else if let Some(alive) = killed.iter().find(|node| node.state != ProcessState::Gone) {

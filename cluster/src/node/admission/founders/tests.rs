@@ -82,6 +82,7 @@ fn a_start_with_other_peers_is_refused_and_changes_nothing() {
     let disk = MemoryDisk::new();
     assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])));
     disk.crash();
+
     // Every write would fail.
     disk.fail_after(0);
     for peers in [&[][..], &[2], &[2, 4], &[2, 3, 4]] {
@@ -89,9 +90,11 @@ fn a_start_with_other_peers_is_refused_and_changes_nothing() {
         assert!(message.contains("with `--peer 2=ADDRESS --peer 3=ADDRESS`"), "{message}");
         assert!(message.contains("delete the directory"), "{message}");
     }
+
     assert!(start(&disk, &founder(2, &[1, 3])).unwrap_err().contains("check `--id`"));
     let other = Config { cluster: 7, ..founder(1, &[2, 3]) };
     assert!(start(&disk, &other).unwrap_err().contains("not to cluster 7"));
+
     disk.revive();
     assert_eq!(start(&disk, &joiner(1)), Ok(known(&[1, 2, 3])));
     assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])));
@@ -114,6 +117,7 @@ fn a_node_that_joins_never_founds_a_cluster() {
     for config in [founder(4, &[]), founder(4, &[1, 2, 3])] {
         assert!(start(&disk, &config).unwrap_err().contains("start it with `--join`"));
     }
+
     save(&disk, 1, &[1, 2, 3].into()).unwrap();
     for config in [founder(4, &[]), founder(4, &[1, 2, 3]), joiner(4)] {
         assert_eq!(start(&disk, &config), Ok(known(&[1, 2, 3])));
@@ -138,11 +142,13 @@ fn a_first_start_may_be_interrupted_at_any_write() {
             disk.fail_after(changes);
             let first = start(&disk, &founder(1, &[2, 3]));
             disk.restart(is_power_cut);
+
             if first.is_ok() {
                 assert!(changes > 8, "three files are written");
                 assert!(start(&disk, &founder(1, &[])).is_err(), "the founders were lost");
                 break;
             }
+
             assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])), "{changes}");
             disk.crash();
             assert!(start(&disk, &founder(1, &[])).is_err(), "{changes}");
@@ -173,6 +179,7 @@ fn an_older_directory_shows_its_founders_by_the_members_that_it_has_heard() {
     for wrong in [founder(1, &[]), founder(1, &[2]), joiner(1)] {
         assert!(upgrade(&wrong, &state, &[2, 3]).unwrap_err().contains("nodes 1, 2, 3"));
     }
+
     let alone = voted(1, &[]);
     assert_eq!(upgrade(&founder(1, &[]), &alone, &[]), Ok((known(&[1]), true)));
     assert!(upgrade(&right, &alone, &[]).unwrap_err().contains("node 1 alone"));
@@ -187,6 +194,7 @@ fn an_older_directory_shows_its_founders_by_its_first_change_but_not_by_a_snapsh
         let state = voted(2, &[first, Configuration::of([1, 2])]);
         assert_eq!(upgrade(&founder(1, &[]), &state, &[2]), Ok((known(&[1, 2, 3]), true)));
     }
+
     let state = with_snapshot(Configuration::of([1, 2, 4]));
     assert_eq!(upgrade(&founder(1, &[2, 4]), &state, &[2, 4]), Ok((Founders::Unknown, false)));
 }
@@ -208,6 +216,7 @@ fn deleting_the_founders_is_advised_only_if_all_majorities_overlap() {
         let message = compare(&founder(1, peers), &known(stored), state).unwrap_err();
         message.contains("the file `founders`")
     };
+
     let state = voted(2, &[]);
     assert!(advises(&[1, 2], &[2, 3], &state));
     assert!(!advises(&[1, 2, 3], &[2, 3, 4, 5], &state));

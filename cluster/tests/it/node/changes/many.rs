@@ -46,6 +46,7 @@ async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
     let mut sequence = 1;
     let mut last = Instant::now();
     let mut at = 0;
+
     loop {
         let members = load.members.lock().unwrap().clone();
         at += 1;
@@ -54,6 +55,7 @@ async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
         let Ok(Some(mut client)) = client.await else { continue };
         client.forward = true;
         client.deadline_ms = 500;
+
         loop {
             load.attempted[number].store(sequence, SeqCst);
             let request = write(&format!("k{number}"), &sequence.to_string());
@@ -63,6 +65,7 @@ async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
                 sleep(Duration::from_millis(5)).await;
                 break;
             }
+
             load.acknowledged[number].store(sequence, SeqCst);
             load.longest.fetch_max(last.elapsed().as_millis() as u64, SeqCst);
             sequence += 1;
@@ -187,11 +190,13 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
     if !is_alone() {
         return;
     }
+
     let rounds = std::env::var("CHANGES").map_or(12, |text| text.parse().unwrap()) / 4;
     let mut nodes = Processes::prepare(3);
     nodes.snapshot_entries = 500;
     nodes.segment_size = 64 << 10;
     nodes.start_all();
+
     let load = Arc::new(Load::default());
     let mut members = vec![1, 2, 3];
     let addresses = |nodes: &Processes, members: &[u64]| {
@@ -203,6 +208,7 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
         let session = open_session(&nodes).await;
         tasks.spawn(keep_writing(number, session, Arc::clone(&load)));
     }
+
     let start = Instant::now();
     for round in 0..rounds {
         let new = 4 + round;
@@ -210,11 +216,13 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
         let address = nodes.peer_address(new);
         let add = Change::AddLearner(AddLearner { id: new, address });
         change(&nodes, &members, add, |status| status.members.contains(&new)).await;
+
         kill_and_restart(&mut nodes, members[round as usize % 3]).await;
         change(&nodes, &members, Change::Promote(new), |s| s.voters.contains(&new)).await;
         members.push(new);
         kill_and_restart(&mut nodes, members[(round as usize + 1) % 4]).await;
         transfer(&nodes, &members).await;
+
         let old = match round % 2 {
             0 => leader(&nodes, &members).await.1.id,
             _ => members[0],
@@ -225,9 +233,11 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
         members = others;
         *load.members.lock().unwrap() = addresses(&nodes, &members);
         nodes.kill(old);
+
         check(&nodes, &members, &load).await;
         assert!(load.longest.load(SeqCst) < WRITE_GAP_MAX.as_millis() as u64, "round {round}");
     }
+
     // In the end, all writers must still make progress.
     let before: Vec<u64> = load.acknowledged.iter().map(|count| count.load(SeqCst)).collect();
     let wrote = |number: usize| load.acknowledged[number].load(SeqCst) > before[number];
@@ -237,6 +247,7 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
         }
     };
     timeout(WRITE_GAP_MAX, all).await.expect("a writer stands still");
+
     let written: u64 = load.acknowledged.iter().map(|count| count.load(SeqCst)).sum();
     let longest = load.longest.load(SeqCst);
     let summary = format!(

@@ -73,10 +73,12 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
         assert_eq!(nodes.transfer(3, 1).await.error, None);
         leader = nodes.leader().await;
     }
+
     let mut client = nodes.client(leader).await;
     for number in 0..50 {
         assert_eq!(client.execute(write("k", &number.to_string())).await, Answer::Done);
     }
+
     nodes.stop(3);
     nodes.join(4);
     let malformed = Change::AddLearner(AddLearner { id: 4, address: "nowhere".to_owned() });
@@ -84,6 +86,7 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
     assert_eq!(nodes.change(leader, learner(&nodes, 4)).await, None);
     let again = nodes.change(leader, learner(&nodes, 4)).await.unwrap();
     assert_eq!(again.reason(), Reason::InvalidChange);
+
     let voters = Change::Voters(Voters { ids: vec![1, 2, 4] });
     nodes.change_when_ready(leader, voters).await;
     let status = nodes.status(leader).await.unwrap();
@@ -107,6 +110,7 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
     for id in [1, 2, 4] {
         nodes.start_again(id);
     }
+
     let leader = nodes.leader().await;
     assert_eq!(nodes.status(leader).await.unwrap().members, [1, 2, 4]);
     let mut client = nodes.client(leader).await;
@@ -124,9 +128,11 @@ async fn a_cluster_grows_shrinks_and_removes_its_leader() {
         assert_eq!(nodes.change(1, learner(&nodes, id)).await, None);
         nodes.change_when_ready(1, Change::Promote(id)).await;
     }
+
     let mut client = nodes.client(1).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
     assert_eq!(nodes.leader().await, 1);
+
     assert_eq!(nodes.change(1, Change::Remove(1)).await, None);
     let start = Instant::now();
     let leader = loop {
@@ -137,10 +143,12 @@ async fn a_cluster_grows_shrinks_and_removes_its_leader() {
         assert!(start.elapsed() < Duration::from_secs(5), "nobody leads");
         sleep(Duration::from_millis(5)).await;
     };
+
     let mut client = nodes.client(leader).await;
     client.forward = true;
     assert_eq!(client.execute(read("k")).await, Answer::value("1"));
     let term = nodes.status(leader).await.unwrap().term;
+
     // The removed node continues to run, and disturbs no other node for several election timeouts.
     sleep(4 * ELECTION).await;
     let status = nodes.status(leader).await.unwrap();
@@ -156,12 +164,14 @@ async fn a_wiped_node_is_refused() {
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
+
     let wiped = nodes.ids().find(|id| *id != leader).unwrap();
     let before = nodes.status(wiped).await.unwrap().identity;
     nodes.until(leader, |status| status.commit == status.last).await;
     nodes.stop(wiped);
     nodes.wipe(wiped);
     nodes.start_again(wiped);
+
     let error = nodes.ended(wiped).await;
     let message = error.to_string();
     assert!(matches!(error, NodeError::Stranger { .. }) && error.exit_code() == 65, "{message}");
@@ -173,10 +183,12 @@ async fn a_wiped_node_is_refused() {
     nodes.join(4);
     nodes.change_when_ready(leader, learner(&nodes, 4)).await;
     nodes.change_when_ready(leader, Change::Promote(4)).await;
+
     nodes.wipe(wiped);
     nodes.start_again_to_join(wiped);
     nodes.change_when_ready(leader, learner(&nodes, wiped)).await;
     nodes.change_when_ready(leader, Change::Promote(wiped)).await;
+
     let commit = nodes.status(leader).await.unwrap().commit;
     let after = nodes.until(wiped, |status| status.applied >= commit).await;
     assert!(after.identity != before && before != 0);
@@ -192,6 +204,7 @@ async fn a_wiped_node_elects_nobody() {
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
+
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     let behind = others[0];
     let wiped = others[1];
@@ -205,6 +218,7 @@ async fn a_wiped_node_elects_nobody() {
     nodes.stop(behind);
     nodes.start_again(behind);
     nodes.start_again(wiped);
+
     // Wait for several election timeouts of `behind` and `wiped`.
     for _ in 0..30 {
         for id in [behind, wiped] {
@@ -213,6 +227,7 @@ async fn a_wiped_node_elects_nobody() {
         }
         sleep(ELECTION / 6).await;
     }
+
     nodes.start_again(leader);
     assert!(matches!(nodes.ended(wiped).await, NodeError::Stranger { .. }));
     let leader = nodes.leader().await;
@@ -230,17 +245,20 @@ async fn a_node_that_missed_its_removal_is_told_and_ends() {
     let removed = nodes.ids().find(|id| *id != leader).unwrap();
     nodes.stop(removed);
     assert_eq!(nodes.change(leader, Change::Remove(removed)).await, None);
+
     // Restart the members, so that no queued message can deliver the log to the removed node.
     nodes.ids().filter(|id| *id != removed).for_each(|id| {
         nodes.stop(id);
         nodes.start_again(id);
     });
+
     let leader = nodes.leader().await;
     nodes.start_again(removed);
     let error = nodes.ended(removed).await;
     let message = error.to_string();
     assert!(matches!(error, NodeError::Removed { .. }) && error.exit_code() == 78, "{message}");
     assert!(message.contains(&format!("node {removed} was removed")), "{message}");
+
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
     assert_eq!(nodes.status(leader).await.unwrap().leader, leader);

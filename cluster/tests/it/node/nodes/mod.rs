@@ -204,6 +204,7 @@ impl Nodes {
         config.bugs = self.bugs;
         config.marks = Some(self.bug_counters(id));
         (self.adjust)(&mut config);
+
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = mpsc::channel();
         let options = self.options.clone();
@@ -216,6 +217,7 @@ impl Nodes {
                 serve_with(config, options, disk, listeners, announce, stop).await
             })
         });
+
         is_ready.recv_timeout(TIMEOUT).unwrap();
         self.running.insert(id, RunningNode { stop, thread });
     }
@@ -233,6 +235,7 @@ impl Nodes {
                         claims.push(*id);
                     }
                 }
+
                 let agreed = |id: &&NodeId| votes.get(id) == Some(&self.running.len());
                 if let Some(leader) = claims.iter().find(agreed) {
                     // Time passes only when the leader has committed its first entry.
@@ -246,6 +249,7 @@ impl Nodes {
                 sleep(Duration::from_millis(10)).await;
             }
         };
+
         timeout(TIMEOUT, search).await.expect("no leader in time")
     }
 

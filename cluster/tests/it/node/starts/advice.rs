@@ -42,6 +42,7 @@ impl Flags {
             assert!(says("and `--data`") || says("in use by another node"), "no advice: {refusal}");
             return right.clone();
         }
+
         self
     }
 }

@@ -42,6 +42,7 @@ async fn a_founder_that_forgets_its_peers_is_refused_also_after_an_upgrade() {
     let mut testbed = Testbed::new();
     found(&mut testbed, "a").await;
     testbed.stop_all().await;
+
     for is_older in [false, true] {
         if is_older {
             (1..=3).for_each(|id| downgrade(&testbed, "a", id));
@@ -49,8 +50,10 @@ async fn a_founder_that_forgets_its_peers_is_refused_also_after_an_upgrade() {
         let message = testbed.start(1, testbed.config("a", 1, &[])).await.unwrap_err().to_string();
         assert!(message.contains("nodes 1, 2, 3") && message.contains("--peer"), "{message}");
     }
+
     testbed.start_founders("a", &[1, 2, 3]).await;
     assert_eq!(testbed.execute(1, read("owner")).await, Answer::value("a"));
+
     testbed.stop(1).await.unwrap();
     let extra = testbed.start(1, testbed.config("a", 1, &[2, 3, 4])).await;
     assert!(extra.is_err(), "the upgrade has stored the founders");
@@ -85,9 +88,11 @@ async fn a_founder_that_disagrees_on_its_first_start_takes_no_part() {
     testbed.execute(2, write("k", "1")).await;
     sleep(SEVERAL_ELECTIONS).await;
     assert_eq!(testbed.status(1).await.term, 0);
+
     testbed.stop(1).await.unwrap();
     let message = testbed.start(1, testbed.founder("a", 1)).await.unwrap_err().to_string();
     assert!(message.contains("delete the directory"), "{message}");
+
     std::fs::remove_dir_all(testbed.data("a", 1)).unwrap();
     testbed.start_founders("a", &[1]).await;
     assert_eq!(testbed.execute(1, read("k")).await, Answer::value("1"));
@@ -112,15 +117,18 @@ async fn a_node_of_a_cluster_with_the_same_ids_and_addresses_keeps_its_data() {
     let mut testbed = Testbed::new();
     found(&mut testbed, "b").await;
     testbed.stop_all().await;
+
     found(&mut testbed, "a").await;
     testbed.stop(3).await.unwrap();
     testbed.execute(1, write("k", "1")).await;
+
     testbed.start_founders("b", &[3]).await;
     let before = testbed.status(3).await;
     sleep(SEVERAL_ELECTIONS).await;
     let after = testbed.status(3).await;
     assert_eq!((after.term, after.last, after.leader), (before.term, before.last, 0));
     assert_eq!(testbed.execute(1, read("owner")).await, Answer::value("a"));
+
     testbed.stop_all().await;
     testbed.start_founders("b", &[1, 3]).await;
     assert_eq!(testbed.execute(3, read("owner")).await, Answer::value("b"));
@@ -152,9 +160,11 @@ async fn a_node_that_is_left_of_an_old_cluster_does_not_disturb_a_new_one() {
     found(&mut testbed, "old").await;
     testbed.stop(1).await.unwrap();
     testbed.stop(2).await.unwrap();
+
     testbed.start_founders("new", &[1, 2]).await;
     assert_eq!(testbed.execute(1, read("owner")).await, Answer::Value(None));
     sleep(SEVERAL_ELECTIONS).await;
+
     testbed.stop(3).await.unwrap();
     testbed.start_founders("new", &[3]).await;
     assert_eq!(testbed.execute(3, read("owner")).await, Answer::Value(None));
@@ -190,6 +200,7 @@ async fn a_node_that_joined_stays_in_its_cluster_whatever_its_flags() {
     let address = testbed.peer_address(4).to_string();
     testbed.change(Change::AddLearner(AddLearner { id: 4, address })).await;
     testbed.change(Change::Promote(4)).await;
+
     for peers in [&[][..], &[1, 2, 3], &[5]] {
         testbed.stop(4).await.unwrap();
         testbed.start(4, testbed.config("a", 4, peers)).await.unwrap();
@@ -209,6 +220,7 @@ async fn a_founder_whose_first_start_said_join_learns_the_founders() {
     testbed.execute(1, write("k", "1")).await;
     let has_snapshot = async || testbed.status(3).await.snapshot.filter(|newest| newest.index > 1);
     until("node 3 takes a snapshot", has_snapshot).await;
+
     testbed.stop_all().await;
     testbed.start_founders("a", &[3]).await;
     assert_eq!(testbed.status(3).await.voters, [1, 2, 3]);
@@ -223,11 +235,13 @@ async fn a_forgotten_shards_flag_can_be_added_until_a_key_is_stored() {
     testbed.start_founders("a", &[2, 3]).await;
     let message = testbed.ended(1).await;
     assert!(message.contains("start node 1 without `--shards`"), "{message}");
+
     testbed.stop_all().await;
     testbed.shards = 2;
     testbed.start_founders("a", &[1, 2, 3]).await;
     testbed.execute(1, write("k", "1")).await;
     assert_eq!(testbed.list_shards(1).await.shards.len(), 2);
+
     testbed.stop_all().await;
     std::fs::remove_file(testbed.data("a", 1).join("shards-wal-00000001")).unwrap();
     let message = testbed.start(1, testbed.founder("a", 1)).await.unwrap_err().to_string();

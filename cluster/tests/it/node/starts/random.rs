@@ -138,15 +138,18 @@ impl Operator {
         let other = (id + self.below(2)) % 3 + 1;
         let empty = format!("empty{}", self.history.len());
         let other = if other == id { other % 3 + 1 } else { other };
+
         let testbed = &self.testbed;
         let joins = Config { join: true, cluster: self.cluster, ..testbed.config(OWN, id, &[]) };
         let right = if id <= 3 { testbed.founder(OWN, id) } else { joins.clone() };
+
         let shards = match start {
             Start::WrongShards => SHARDS - testbed.shards,
             Start::OtherShardCount => 2 * SHARDS,
             Start::LoneCluster => 0,
             _ => testbed.shards,
         };
+
         let config = match start {
             Start::Right | Start::WrongShards | Start::OtherShardCount => right,
             Start::NoPeers => testbed.config(OWN, id, &[]),
@@ -282,6 +285,7 @@ impl Operator {
             self.start(id, start).await;
         }
         self.testbed.execute(1, write("owner", OWN)).await;
+
         if self.started[&3] == WrongShards {
             let has_stopped = async || (!self.testbed.is_running(3)).then_some(());
             until("the node with the wrong `--shards` stops", has_stopped).await;
@@ -290,12 +294,14 @@ impl Operator {
             self.follow_advice(3, flags, refusal).await;
             return self.testbed.until_acquainted(OWN, &[1, 2, 3]).await;
         }
+
         self.pause().await;
         self.stop(3).await;
         if let Err(error) = self.testbed.start(3, self.testbed.founder(OWN, 3)).await {
             assert!(error.to_string().contains("delete the directory"), "{error}");
             std::fs::remove_dir_all(self.testbed.data(OWN, 3)).unwrap();
         }
+
         self.stop(3).await;
         self.start(3, Right).await;
         self.testbed.until_acquainted(OWN, &[1, 2, 3]).await;
@@ -323,12 +329,14 @@ impl Operator {
         if self.origin == Origin::Shards {
             until("node 4 has its share of the shards", is_spread).await;
         }
+
         let dead = members.swap_remove(self.below(4) as usize);
         let victim = members[self.below(3) as usize];
         self.history.push(format!("{dead}: down, {victim}: removed"));
         self.stop(dead).await;
         // A node counts as silent after two election timeouts.
         sleep(3 * ELECTION).await;
+
         let removal = self.testbed.remove(&members, victim).await;
         // Every two of the four nodes share a shard.
         assert_eq!(removal.is_err(), self.origin == Origin::Shards, "{:?}", self.history);
@@ -350,6 +358,7 @@ impl Operator {
         } else {
             members.push(dead);
         }
+
         self.counts.removals += 1;
         self.stop(victim).await;
         members
@@ -403,11 +412,13 @@ impl Operator {
             let is_healthy = matches!(self.started[&id], Start::Right | Start::LoneCluster);
             assert!(result.is_ok() || !is_healthy, "{id} stopped: {result:?}: {:?}", self.history);
         }
+
         self.started.clear();
         self.make_right(ids).await;
         let everything = request(Operation::Range(Range::default()));
         let answer = self.testbed.execute(ids[0], everything).await;
         let Answer::Other(Outcome::Range(range)) = answer else { panic!("{answer:?}") };
+
         let keys = std::mem::take(&mut *self.writes.acknowledged.lock().unwrap());
         for key in &keys {
             let is_kept =
@@ -417,12 +428,14 @@ impl Operator {
         for id in ids {
             assert_eq!(self.testbed.execute(*id, read("owner")).await, Answer::value(OWN));
         }
+
         self.testbed.stop_all().await;
         self.testbed.start_founders(TWIN, &[1, 2, 3]).await;
         for id in 1..=3 {
             let owner = self.testbed.execute(id, read("owner")).await;
             assert_eq!(owner, Answer::value(TWIN), "{:?}", self.history);
         }
+
         for id in 1..=3 {
             let file = self.testbed.data("salvaged", id);
             backup::salvage(&self.testbed.data(RESTORED, id), id, &file).unwrap();
@@ -469,9 +482,11 @@ async fn sequence(seed: u64) -> Counts {
     operator.testbed.shards = if origin == Origin::Shards { SHARDS } else { 0 };
     operator.prepare().await;
     operator.testbed.snapshot_entries = [0, 0, 20][operator.below(3) as usize];
+
     let addresses = (1..=4).map(|place| operator.testbed.client_address(place)).collect();
     let writer = tokio::spawn(keep_writing(addresses, Arc::clone(&operator.writes)));
     operator.found().await;
+
     let has_fourth = seed % 2 == 1;
     if has_fourth {
         operator.add_fourth().await;
@@ -481,6 +496,7 @@ async fn sequence(seed: u64) -> Counts {
     if origin == Origin::Plain && operator.below(2) == 0 {
         operator.restart(ids.clone(), true).await;
     }
+
     for _ in 0..if has_fourth { STEPS / 2 } else { STEPS } {
         let single_node = vec![ids[operator.below(ids.len() as u64) as usize]];
         let chosen = if operator.below(6) == 0 { ids.clone() } else { single_node };
@@ -489,6 +505,7 @@ async fn sequence(seed: u64) -> Counts {
     if has_fourth {
         ids = operator.remove_beside_a_dead_node().await;
     }
+
     operator.writes.is_done.store(true, SeqCst);
     writer.await.unwrap();
     operator.verify(&ids).await;
@@ -500,9 +517,11 @@ fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
     if !is_alone() {
         return;
     }
+
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first: u64 = setting("SEQUENCE", 0);
     let count: u64 = setting("SEQUENCES", 4);
+
     let run = |seed| {
         let thread = std::thread::Builder::new().name(format!("SEQUENCE={seed}"));
         thread.spawn(move || block_on(sequence(seed))).unwrap().join().map_err(|_| seed)
@@ -511,6 +530,7 @@ fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
     let failed: Vec<u64> =
         results.iter().filter_map(|result| result.as_ref().err().copied()).collect();
     assert!(failed.is_empty(), "{} of {count} sequences failed: {failed:?}", failed.len());
+
     let sum = |count: fn(&Counts) -> usize| results.iter().flatten().map(count).sum::<usize>();
     let starts = sum(|counts| counts.wrong_starts);
     let refusals = sum(|counts| counts.refusals);

@@ -70,15 +70,18 @@ async fn a_directory_without_identity_survives_wrong_starts() {
     (1..=2).for_each(|id| remove_identity(&testbed, id));
     let other_id = Config { data: testbed.data("a", 1), ..testbed.config("a", 4, &[]) };
     assert!(refusal(&mut testbed, other_id).await.contains("check `--id`"));
+
     // These starts create the identity of node 1, which hears no other node.
     for peers in [&[2][..], &[2, 3]] {
         testbed.start(1, testbed.config("a", 1, peers)).await.unwrap();
         testbed.stop(1).await.unwrap();
     }
+
     for id in [1, 2, 2] {
         let alone = testbed.config("a", id, &[]);
         assert!(refusal(&mut testbed, alone).await.contains("belongs to a node with peers"));
     }
+
     testbed.start_founders("a", &[1, 2, 3]).await;
     assert_eq!(testbed.execute(3, read("owner")).await, Answer::value("a"));
 }
@@ -90,6 +93,7 @@ async fn a_sole_founder_without_identity_opens_also_after_a_start_with_peers() {
     let alone = testbed.config("a", 1, &[]);
     testbed.start(1, alone.clone()).await.unwrap();
     testbed.execute(1, write("owner", "a")).await;
+
     for has_slipped in [false, true] {
         testbed.stop_all().await;
         remove_identity(&testbed, 1);
