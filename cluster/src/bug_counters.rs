@@ -185,7 +185,10 @@ mod tests {
         counters.count_layer(LayerBug::BackupTorn, Mark::Reached);
         counters.count_layer(LayerBug::BackupTorn, Mark::Triggered);
 
-        assert!(read(&path).unwrap().iter().all(|count| count.reached + count.triggered == 0));
+        assert!(
+            read(&path).unwrap().iter().all(|count| count.reached + count.triggered == 0),
+            "hits of a layer bug do not count for the other kind"
+        );
         let mut counts = read_layers(&path).unwrap();
         counts.retain(|count| count.reached + count.triggered > 0);
         assert_eq!(counts, [LayerCount { bug: LayerBug::BackupTorn, reached: 2, triggered: 1 }]);

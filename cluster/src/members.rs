@@ -53,8 +53,11 @@ mod tests {
         };
         let bytes = encode(&configuration);
         assert_eq!(decode(&bytes), Some(configuration));
-        assert!((0..bytes.len()).all(|end| decode(&bytes[..end]).is_none()));
-        assert_eq!(decode(&[bytes, vec![0]].concat()), None);
+        assert!(
+            (0..bytes.len()).all(|end| decode(&bytes[..end]).is_none()),
+            "a part of the encoding"
+        );
+        assert_eq!(decode(&[bytes, vec![0]].concat()), None, "a byte after the end");
         assert_eq!(decode(&[255; 12]), None, "a count without its numbers");
     }
 }

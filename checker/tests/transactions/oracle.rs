@@ -57,7 +57,10 @@ pub(crate) fn satisfies(recorded: &Recorded, level: Level) -> Option<bool> {
         let first = &recorded.transactions[earlier];
         let second = &recorded.transactions[later];
         let ended = if first.outcome == Outcome::Ok { at(Event::Complete(earlier)) } else { None };
-        let is_earlier = ended.is_some_and(|end| Some(end) < at(Event::Invoke(later)));
+        let is_earlier = match (ended, at(Event::Invoke(later))) {
+            (Some(end), Some(start)) => end < start,
+            _ => false,
+        };
         is_earlier
             && match order {
                 Order::Any => false,

@@ -111,7 +111,7 @@ fn a_backup_that_is_cut_anywhere_or_has_any_byte_damaged_is_refused_and_changes_
     for is_closed in [true, false] {
         let (folder, path) = backup(is_closed);
         let whole = fs::read(&path).unwrap();
-        assert!(whole.len() > 400);
+        assert!(whole.len() > 400, "the backup is long enough to hold several records");
         // The revision comes before most of the damage.
         let target = Target { revision: Some(FIRST), ..Target::new(folder.path().join("data")) };
         let refusal = |bytes: &[u8]| {
@@ -142,7 +142,7 @@ fn an_archive_whose_writer_was_killed_is_usable_up_to_its_last_seal() {
     let folder = tempdir().unwrap();
     let path = folder.path().join("backup");
     let mut writer = begin(&path);
-    assert_eq!(names(folder.path()), ["backup.partial"]);
+    assert_eq!(names(folder.path()), ["backup.partial"], "an unsealed backup has a temporary name");
     let sealed = writer.seal(false).unwrap();
     writer.append(entry(LAST)).unwrap().unwrap();
     drop(writer);
@@ -152,7 +152,11 @@ fn an_archive_whose_writer_was_killed_is_usable_up_to_its_last_seal() {
         fs::write(&path, &whole[..end]).unwrap();
         assert_eq!(verify(&path, |_| {}).unwrap(), sealed);
     }
-    assert_eq!((sealed.last_revision, sealed.is_closed), (6, false));
+    assert_eq!(
+        (sealed.last_revision, sealed.is_closed),
+        (6, false),
+        "the entry after the seal does not count"
+    );
 }
 
 #[test]
@@ -166,7 +170,7 @@ fn a_writer_refuses_gaps_existing_files_and_a_second_writer() {
     assert_eq!(writer.append(entry(6)).unwrap(), Err("the entries have a gap"));
 
     drop(writer);
-    assert_eq!(names(folder.path()), ["backup"]);
+    assert_eq!(names(folder.path()), ["backup"], "an unfinished backup leaves no file");
 }
 
 #[test]
@@ -187,10 +191,13 @@ fn nothing_that_an_old_client_remembers_is_valid_after_a_restore() {
     let revision = second.revision;
     let a = store.get(b"a").unwrap();
     assert_eq!((&a.value[..], a.created, a.revision), (&b"1"[..], revision, revision));
-    assert_eq!(store.read(b"lock"), None);
+    assert_eq!(store.read(b"lock"), None, "a key with a lease is dropped");
 
     for watched in [FIRST, first.revision + 1, revision] {
-        assert!(store.changes(watched, &KeyRange::of_key(&"a".into())).is_err());
+        assert!(
+            store.changes(watched, &KeyRange::of_key(&"a".into())).is_err(),
+            "no watch continues across a restore"
+        );
     }
 
     assert_eq!(store.apply(revision + 1, &log()[3]).answer, Answer::SessionExpired);
@@ -203,9 +210,19 @@ fn a_clock_that_is_behind_the_backup_is_refused() {
     let (_folder, path) = backup(true);
     let summary = verify(&path, |_| {}).unwrap();
     let now = summary.ended_us;
-    assert_eq!(restore::first_revision(&summary, now - 1000).unwrap(), now - 1000);
-    assert!(restore::first_revision(&summary, now - 3_600_000_000).is_err());
-    assert!(restore::first_revision(&Summary { last_revision: now, ..summary }, now).is_err());
+    assert_eq!(
+        restore::first_revision(&summary, now - 1000).unwrap(),
+        now - 1000,
+        "a millisecond behind is tolerated"
+    );
+    assert!(
+        restore::first_revision(&summary, now - 3_600_000_000).is_err(),
+        "the clock is an hour behind"
+    );
+    assert!(
+        restore::first_revision(&Summary { last_revision: now, ..summary }, now).is_err(),
+        "the new revision must be above all old ones"
+    );
 }
 
 #[test]
@@ -233,7 +250,10 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
         assert_eq!(store.read(b"a"), Some("3".into()));
     }
 
-    assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
+    assert!(
+        matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))),
+        "the target is in use now"
+    );
 }
 
 #[test]
@@ -254,7 +274,11 @@ fn a_restore_keeps_an_existing_directory_and_refuses_what_cannot_work() {
     let after = data.metadata().unwrap();
     assert_eq!((after.ino(), after.mode()), (before.ino(), before.mode()));
     assert_eq!(names(&data), ["node-1"]);
-    assert_eq!(data.join("node-1").metadata().unwrap().mode() & 0o77, 0);
+    assert_eq!(
+        data.join("node-1").metadata().unwrap().mode() & 0o77,
+        0,
+        "only the owner has access"
+    );
 }
 
 #[test]
@@ -291,9 +315,15 @@ fn only_a_member_with_its_known_directory_can_confirm_the_end_of_an_archive() {
     let head = BackupHead { cluster: 1, identities, configuration, ..BackupHead::default() };
     let mut contents = contents::Contents::default();
     contents.add(&Part::Head(head)).unwrap();
-    let nodes = [(1, 1, 10), (1, 2, 20), (1, 1, 11), (2, 1, 10), (1, 3, 30)];
-    let found = nodes.map(|(cluster, node, identity)| contents.is_member(cluster, node, identity));
-    assert_eq!(found, [true, true, false, false, false]);
+    for (cluster, node, identity, is_member, why) in [
+        (1, 1, 10, true, "a voter with its known directory"),
+        (1, 2, 20, true, "a voter for which no directory is known"),
+        (1, 1, 11, false, "a voter with another directory"),
+        (2, 1, 10, false, "a node of another cluster"),
+        (1, 3, 30, false, "a node outside the configuration"),
+    ] {
+        assert_eq!(contents.is_member(cluster, node, identity), is_member, "{why}");
+    }
 }
 
 /// The rename that completes a restore must not become durable before the directories.
@@ -321,5 +351,9 @@ fn a_torn_copy_mixes_two_states() {
     let later = state_at(6);
     let piece = crc32c::crc32c(b"b") % 64;
     assert!(torn.read_piece_from(&later, piece, 64) && !torn.read_piece_from(&later, piece, 64));
-    assert_eq!((torn.read(b"a"), torn.read(b"b")), (Some("1".into()), Some("2".into())));
+    assert_eq!(
+        (torn.read(b"a"), torn.read(b"b")),
+        (Some("1".into()), Some("2".into())),
+        "only the piece with `b` is from the later state"
+    );
 }

@@ -206,8 +206,16 @@ mod tests {
 
         assert_eq!(sessions.open_count(), SESSIONS_MAX);
         assert_eq!(sessions.evicted_count(), 1);
-        assert_eq!(sessions.look_up(next + 2, 1, 1), Lookup::New);
-        assert_eq!(sessions.look_up(next + 3, 2, 1), Lookup::Expired);
+        assert_eq!(
+            sessions.look_up(next + 2, 1, 1),
+            Lookup::New,
+            "session 1 was used again, so it stays"
+        );
+        assert_eq!(
+            sessions.look_up(next + 3, 2, 1),
+            Lookup::Expired,
+            "session 2 was used longest ago"
+        );
     }
 
     #[test]

@@ -345,7 +345,7 @@ async fn a_node_whose_log_fails_says_unknown_and_ends() {
 
     let error = node.thread.join().unwrap().unwrap_err();
     assert!(matches!(error, NodeError::Storage(_)), "{error}");
-    assert_eq!(error.exit_code(), 74);
+    assert_eq!(error.exit_code(), 74, "74 is EX_IOERR");
 }
 
 #[tokio::test(start_paused = true)]
@@ -485,7 +485,7 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
 
     disk.limit(None);
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(snapshots().len(), 1);
+    assert_eq!(snapshots().len(), 1, "the snapshot was tried again");
     node.stop().unwrap();
 }
 

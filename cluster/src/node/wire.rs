@@ -241,10 +241,13 @@ mod tests {
     fn a_message_that_is_not_for_this_node_is_refused() {
         let answer = || encode(7, message(Body::HeartbeatAnswer { round: 1 }));
         let envelope = || Envelope { identity: 5, ..answer() };
-        assert!(decode(envelope(), 7, 1).is_ok() && decode(answer(), 7, 1).is_err());
-        assert!(decode(envelope(), 8, 1).is_err());
-        assert!(decode(envelope(), 7, 2).is_err());
-        assert!(decode(Envelope { from: 0, ..envelope() }, 7, 1).is_err());
+        assert!(
+            decode(envelope(), 7, 1).is_ok() && decode(answer(), 7, 1).is_err(),
+            "a message needs an identity"
+        );
+        assert!(decode(envelope(), 8, 1).is_err(), "another cluster");
+        assert!(decode(envelope(), 7, 2).is_err(), "another node");
+        assert!(decode(Envelope { from: 0, ..envelope() }, 7, 1).is_err(), "0 is no node ID");
         assert!(decode(Envelope { body: None, ..envelope() }, 7, 1).is_err());
     }
 }

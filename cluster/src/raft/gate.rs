@@ -175,9 +175,17 @@ mod tests {
         assert!(gate.has_outstanding_writes(), "nothing was written since, but 1 is owed");
 
         gate.hold(DeferredAction::CountOwnVote);
-        assert_eq!((gate.durable(), gate.durable_if_outstanding()), (0, Some(0)));
+        assert_eq!(
+            (gate.durable(), gate.durable_if_outstanding()),
+            (0, Some(0)),
+            "nothing is durable, and a write is outstanding"
+        );
         assert_eq!(gate.confirm_durable(1), [DeferredAction::CountOwnVote]);
-        assert_eq!((gate.durable(), gate.durable_if_outstanding()), (1, None));
+        assert_eq!(
+            (gate.durable(), gate.durable_if_outstanding()),
+            (1, None),
+            "no write is outstanding"
+        );
     }
 
     #[test]
@@ -194,7 +202,7 @@ mod tests {
         gate.confirm_durable(1);
         assert_eq!(gate.durable(), 1, "2 and 3 on the disk are the old ones");
         gate.confirm_durable(2);
-        assert_eq!(gate.durable(), 5);
+        assert_eq!(gate.durable(), 5, "the second batch holds the new entries");
     }
 
     #[test]
@@ -206,12 +214,12 @@ mod tests {
         let configuration = std::sync::Arc::default();
         gate.write_reset(Snapshot { last: Position { term: 2, index: 7 }, configuration });
         gate.finish(7, &mut Vec::new());
-        assert_eq!(gate.durable(), 0);
+        assert_eq!(gate.durable(), 0, "the reset is not durable yet");
 
         gate.confirm_durable(1);
         assert_eq!(gate.durable(), 0, "3 to 9 on the disk are the old ones");
         gate.confirm_durable(2);
-        assert_eq!(gate.durable(), 7);
+        assert_eq!(gate.durable(), 7, "the snapshot ends at 7");
     }
 
     #[test]

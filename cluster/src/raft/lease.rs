@@ -171,7 +171,15 @@ mod tests {
             }
         }
 
-        assert_eq!(Lease { election_us: 300_000, drift_ppm: 50_000 }.length(), 271_428);
-        assert_eq!(Lease { election_us: u64::MAX, drift_ppm: u64::MAX }.length(), 0);
+        assert_eq!(
+            Lease { election_us: 300_000, drift_ppm: 50_000 }.length(),
+            271_428,
+            "300,000 * 0.95 / 1.05, rounded down"
+        );
+        assert_eq!(
+            Lease { election_us: u64::MAX, drift_ppm: u64::MAX }.length(),
+            0,
+            "an impossible drift leaves no lease"
+        );
     }
 }

@@ -173,7 +173,11 @@ mod tests {
     #[test]
     fn positions_before_inside_and_after_the_log() {
         let log = log(&[1, 1, 3]);
-        assert_eq!([0, 1, 3, 4].map(|index| log.term_at(index)), [Some(0), Some(1), Some(3), None]);
+        assert_eq!(
+            [0, 1, 3, 4].map(|index| log.term_at(index)),
+            [Some(0), Some(1), Some(3), None],
+            "index 0 has term 0, and index 4 is past the end"
+        );
         assert!(
             log.contains(Position { term: 3, index: 3 })
                 && !log.contains(Position { term: 1, index: 3 })
@@ -193,7 +197,7 @@ mod tests {
         log.truncate_from(2);
         assert_eq!(indexes(log.between(0, 9)), [1]);
         log.truncate_from(7);
-        assert_eq!(log.last().index, 1);
+        assert_eq!(log.last().index, 1, "a truncation past the end does nothing");
     }
 
     #[test]
@@ -205,21 +209,37 @@ mod tests {
             ..Limits::default()
         };
 
-        assert_eq!(log.entries_for_append(3, &limits(2, 1000)).len(), 2);
-        assert_eq!(log.entries_for_append(3, &limits(100, 35)).len(), 3);
-        assert_eq!(log.entries_for_append(3, &limits(100, 1)).len(), 1);
-        assert_eq!(log.entries_for_append(9, &limits(100, 1000)).len(), 1);
-        assert_eq!(log.entries_for_append(10, &limits(100, 1000)).len(), 0);
+        assert_eq!(
+            log.entries_for_append(3, &limits(2, 1000)).len(),
+            2,
+            "the number of entries is the limit"
+        );
+        assert_eq!(log.entries_for_append(3, &limits(100, 35)).len(), 3, "the bytes are the limit");
+        assert_eq!(
+            log.entries_for_append(3, &limits(100, 1)).len(),
+            1,
+            "one entry is sent even if it is too large"
+        );
+        assert_eq!(
+            log.entries_for_append(9, &limits(100, 1000)).len(),
+            1,
+            "only the last entry is left"
+        );
+        assert_eq!(log.entries_for_append(10, &limits(100, 1000)).len(), 0, "nothing is left");
     }
 
     #[test]
     fn terms_are_found_from_both_ends() {
         let log = log(&[1, 1, 4, 4, 6]);
         assert_eq!([1, 2, 3, 4, 5].map(|index| log.first_of_term_at(index)), [1, 1, 3, 3, 5]);
-        assert_eq!(log.last_not_after(4, 9), 4);
-        assert_eq!(log.last_not_after(5, 9), 4);
-        assert_eq!(log.last_not_after(4, 3), 3);
-        assert_eq!(log.last_not_after(0, 9), 0);
+        assert_eq!(log.last_not_after(4, 9), 4, "term 4 ends at index 4");
+        assert_eq!(
+            log.last_not_after(5, 9),
+            4,
+            "term 5 has no entries, so the end of term 4 counts"
+        );
+        assert_eq!(log.last_not_after(4, 3), 3, "the search stops at index 3");
+        assert_eq!(log.last_not_after(0, 9), 0, "no entry has a term that low");
     }
 
     #[test]
@@ -230,7 +250,11 @@ mod tests {
         assert!(log.discard_up_to(2).is_empty(), "it is forgotten already");
 
         assert_eq!(log.base(), Position { term: 4, index: 3 });
-        assert_eq!([2, 3, 4, 6].map(|index| log.term_at(index)), [None, Some(4), Some(4), None]);
+        assert_eq!(
+            [2, 3, 4, 6].map(|index| log.term_at(index)),
+            [None, Some(4), Some(4), None],
+            "the base keeps its term"
+        );
         assert_eq!([3, 4, 5].map(|index| log.first_of_term_at(index)), [3, 4, 5]);
         assert_eq!(log.last_not_after(4, 9), 4);
         assert_eq!(log.last_not_after(4, 2), 2, "nothing is known of what is before the base");
@@ -243,8 +267,12 @@ mod tests {
     fn a_tail_keeps_both_limits() {
         let log = log(&[1; 9]);
         let before = |entries, bytes| log.last_before_tail(8, entries, bytes);
-        assert_eq!((before(3, 1000), before(0, 1000), before(100, 25)), (5, 8, 6));
-        assert_eq!(before(100, 1000), 0);
+        assert_eq!(
+            (before(3, 1000), before(0, 1000), before(100, 25)),
+            (5, 8, 6),
+            "a tail of three entries, of none, and of the two that fit into 25 bytes"
+        );
+        assert_eq!(before(100, 1000), 0, "the whole log fits into the tail");
     }
 
     #[test]

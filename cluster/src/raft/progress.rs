@@ -233,14 +233,17 @@ mod tests {
     fn a_probe_goes_one_at_a_time_and_replication_runs_ahead() {
         let limits = Limits { appends_in_flight: 2, ..Limits::default() };
         let mut progress = FollowerProgress::new(5);
-        assert!(progress.can_send(9, &limits) && !progress.can_send(4, &limits));
+        assert!(
+            progress.can_send(9, &limits) && !progress.can_send(4, &limits),
+            "a log that ends at 4 has nothing to send"
+        );
         progress.sent(6);
         assert!(!progress.can_send(9, &limits), "one probe at a time");
 
         progress.accepted(6);
         progress.sent(7);
         progress.sent(8);
-        assert_eq!((progress.matched, progress.next), (6, 9));
+        assert_eq!((progress.matched, progress.next), (6, 9), "`next` runs ahead of the answers");
         assert!(!progress.can_send(9, &limits), "two in flight");
         progress.accepted(8);
         assert!(progress.can_send(9, &limits), "one answer covers both");
@@ -249,7 +252,10 @@ mod tests {
     #[test]
     fn an_old_refusal_changes_nothing() {
         let mut progress = FollowerProgress::new(5);
-        assert!(progress.is_current_rejection(4) && !progress.is_current_rejection(3));
+        assert!(
+            progress.is_current_rejection(4) && !progress.is_current_rejection(3),
+            "the probe has base 4"
+        );
 
         progress.accepted(6);
         progress.sent(9);
@@ -287,7 +293,7 @@ mod tests {
 
         progress.await_snapshot(30);
         progress.accepted(33);
-        assert!(progress.can_send(40, &limits));
+        assert!(progress.can_send(40, &limits), "an answer beyond the snapshot ends the wait");
         assert_eq!(progress.next, 34);
     }
 
@@ -302,8 +308,8 @@ mod tests {
         assert_eq!(progress.next, 4, "one beat proves nothing");
 
         progress.count_heartbeat();
-        assert_eq!(progress.next, 4);
+        assert_eq!(progress.next, 4, "the follower has not answered the second heartbeat");
         progress.heartbeat_answered();
-        assert_eq!(progress.next, 1);
+        assert_eq!(progress.next, 1, "the follower lives, so the append was lost");
     }
 }

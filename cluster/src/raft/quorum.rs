@@ -222,9 +222,13 @@ mod tests {
     #[test]
     fn a_quorum_has_reached_the_middle_value() {
         let five = quorum(&Configuration::of(1..=5));
-        assert_eq!(five.reached(|voter| voter * 10), 30);
-        assert_eq!(quorum(&Configuration::of(1..=4)).reached(|voter| voter), 2);
-        assert_eq!(quorum(&Configuration::of([])).reached(|voter| voter), 0);
+        assert_eq!(five.reached(|voter| voter * 10), 30, "three of five voters have reached 30");
+        assert_eq!(
+            quorum(&Configuration::of(1..=4)).reached(|voter| voter),
+            2,
+            "three of four voters have reached 2"
+        );
+        assert_eq!(quorum(&Configuration::of([])).reached(|voter| voter), 0, "there are no voters");
     }
 
     #[test]
@@ -316,7 +320,8 @@ mod tests {
         let swapped = with.with_change(&Change::Voters([1, 2, 4].into())).unwrap();
         assert_eq!(
             (swapped.members().len(), swapped.final_configuration().members().len()),
-            (4, 3)
+            (4, 3),
+            "node 3 stays a member until the joint configuration ends"
         );
 
         assert_eq!(with.with_change(&Change::Remove { id: 4 }).unwrap(), three);
@@ -332,6 +337,9 @@ mod tests {
         ] {
             assert!(three.with_change(&nonsense).is_err(), "{nonsense:?}");
         }
-        assert!(Configuration::of([1]).with_change(&Change::Remove { id: 1 }).is_err());
+        assert!(
+            Configuration::of([1]).with_change(&Change::Remove { id: 1 }).is_err(),
+            "the last voter cannot leave"
+        );
     }
 }

@@ -211,7 +211,11 @@ fn a_dead_relay_is_replaced_by_another_and_not_by_direct_appends() {
     cluster.write(100);
     cluster.delay = |from, to| (from != 2 && to != 2).then_some(1);
     cluster.write(400);
-    assert_eq!((cluster.copies(), cluster.chosen), (1, vec![2, 3]));
+    assert_eq!(
+        (cluster.copies(), cluster.chosen),
+        (1, vec![2, 3]),
+        "the leader sends one copy, and node 3 has replaced node 2"
+    );
 }
 
 #[test]
@@ -221,11 +225,14 @@ fn followers_that_no_relay_reaches_get_their_entries_directly_for_a_while() {
 
     cluster.delay = |from, to| (from == 1 || to == 1).then_some(1);
     assert!(cluster.write(1000) < ELECTION_MS);
-    assert!(cluster.write(500) < 20 && cluster.copies() >= 8);
+    assert!(
+        cluster.write(500) < 20 && cluster.copies() >= 8,
+        "each of the eight followers gets its own copy"
+    );
 
     cluster.delay = |_, _| Some(1);
     cluster.idle(router::DIRECT_TIMEOUTS * ELECTION_MS);
-    assert_eq!(cluster.copies(), 1);
+    assert_eq!(cluster.copies(), 1, "the relaying has resumed");
 }
 
 #[test]
@@ -255,7 +262,7 @@ fn relaying_goes_on_after_the_whole_cluster_was_slow() {
 
     cluster.write(300);
     assert!(cluster.chosen.len() > 2, "{:?}", cluster.chosen);
-    assert_eq!(cluster.copies(), 1);
+    assert_eq!(cluster.copies(), 1, "the leader sends one copy again");
 }
 
 #[test]
@@ -264,7 +271,11 @@ fn only_the_bug_commits_without_the_answers_of_the_group() {
         let mut cluster = Cluster::of(&Configuration::of(1..=5), 1, bugs);
         cluster.delay = |from, to| (from <= 2 && to <= 2).then_some(1);
         cluster.write(50);
-        assert_eq!(cluster.raft(1).commit() > 1, !bugs.is_empty());
+        assert_eq!(
+            cluster.raft(1).commit() > 1,
+            !bugs.is_empty(),
+            "only the leader and its relay are connected, which is no majority"
+        );
     }
 }
 
@@ -288,7 +299,7 @@ fn pass_on(relay: &mut Relays, term: u64, entries: Vec<Entry>) -> Option<Vec<Ent
 #[test]
 fn a_relay_passes_on_only_whole_appends_from_the_entries_of_one_term() {
     let relay = &mut layer(2, 0, Bugs::NONE);
-    assert_eq!(pass_on(relay, 1, vec![entry(1, 6)]), None);
+    assert_eq!(pass_on(relay, 1, vec![entry(1, 6)]), None, "entry 5 is missing");
     assert_eq!(pass_on(relay, 1, vec![entry(1, 5)]), Some(vec![entry(1, 5), entry(1, 6)]));
     assert_eq!(pass_on(relay, 2, vec![entry(2, 6)]), None, "entry 5 is of another leader");
     assert_eq!(pass_on(relay, 1, vec![entry(1, 5)]), None, "that leader is deposed");
@@ -301,7 +312,10 @@ fn a_window_is_bounded_in_entries_and_bytes() {
     let most = window::ENTRIES_MAX as Index;
     (1..=most + 2).for_each(|index| assert!(window.insert(&entry(1, index))));
     window.trim();
-    assert!(window.has_passed(1) && window.after(1, 1).is_none());
+    assert!(
+        window.has_passed(1) && window.after(1, 1).is_none(),
+        "the two oldest entries were dropped"
+    );
     assert!(!window.has_passed(2) && window.after(2, most).is_some());
 
     let payload = Payload::Command(vec![0; 9 << 20].into());
@@ -309,7 +323,10 @@ fn a_window_is_bounded_in_entries_and_bytes() {
         window.insert(&Entry { payload: payload.clone(), ..entry(1, index) });
     }
     window.trim();
-    assert!(window.has_passed(most + 2) && !window.has_passed(most + 3));
+    assert!(
+        window.has_passed(most + 2) && !window.has_passed(most + 3),
+        "only one of the large entries fits"
+    );
 }
 
 fn with_learner() -> Cluster {
@@ -352,9 +369,13 @@ fn the_answer_to_an_earlier_request_releases_no_later_read() {
     let mut learner = layer(4, 0, Bugs::NONE);
     learner.read(vec![1], 1, Micros::MAX);
     learner.read(vec![2], 1, Micros::MAX);
-    assert_eq!(learner.flush(9).len(), 2);
+    assert_eq!(learner.flush(9).len(), 2, "each read sends its own request");
     learner.receive(1, Packet::ReadIndexAnswer { request: 7, index: Some(3) });
-    assert_eq!(learner.flush(9), [Output::Read(Effect::ReadReady { tag: 1, index: 3 })]);
+    assert_eq!(
+        learner.flush(9),
+        [Output::Read(Effect::ReadReady { tag: 1, index: 3 })],
+        "only the first read is released"
+    );
 }
 
 #[test]
@@ -374,12 +395,16 @@ fn a_lagging_learner_refuses_reads_at_once_until_it_has_caught_up() {
     assert_eq!(learner.flush(0), [refusal(2)]);
 
     learner.read(vec![3], 1, 50);
-    assert_eq!(learner.flush(0), [refusal(3), request(9)]);
+    assert_eq!(
+        learner.flush(0),
+        [refusal(3), request(9)],
+        "the learner lags, so it refuses at once"
+    );
 
     learner.receive(1, Packet::ReadIndexAnswer { request: 9, index: Some(3) });
     assert_eq!(learner.flush(3), []);
     learner.read(vec![4], 1, 50);
-    assert_eq!(learner.flush(3), [request(10)]);
+    assert_eq!(learner.flush(3), [request(10)], "the learner has caught up, so the read waits");
 }
 
 #[test]

@@ -130,6 +130,6 @@ mod tests {
         while let Some((time, _, SimulationEvent::Start(node))) = queue.next(5) {
             order.push((time, node));
         }
-        assert_eq!(order, [(3, 2), (5, 1), (5, 3)]);
+        assert_eq!(order, [(3, 2), (5, 1), (5, 3)], "the event at time 9 is not due");
     }
 }

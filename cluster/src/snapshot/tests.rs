@@ -283,7 +283,11 @@ fn a_damaged_snapshot_that_arrives_is_not_taken() {
 
     let error = transfer(&sender_disk, &files(&receiver_disk, Bugs::NONE), 64, 0).unwrap_err();
     assert!(error.to_string().contains("checksum"), "{error}");
-    assert_eq!(loaded(&files(&receiver_disk, Bugs::NONE)).unwrap(), Some(5));
+    assert_eq!(
+        loaded(&files(&receiver_disk, Bugs::NONE)).unwrap(),
+        Some(5),
+        "the receiver keeps its own snapshot"
+    );
 }
 
 #[test]

@@ -122,7 +122,11 @@ fn a_reset_forgets_everything_and_its_old_segments_go_with_the_next_compaction()
     let left = segments(&disk);
     assert!(left.len() < before && left.len() <= 2, "{left:?}");
     let (_, contents, _) = open(&disk, SIZE).unwrap();
-    assert_eq!((contents.base, contents.entries.len()), (at(50, 3), 1));
+    assert_eq!(
+        (contents.base, contents.entries.len()),
+        (at(50, 3), 1),
+        "only the entry after the reset is left"
+    );
 }
 
 #[test]
@@ -269,7 +273,8 @@ fn a_compacted_log_with_any_bit_flipped_is_a_state_that_was_written_or_refused()
                     Ok((_, contents, _)) => {
                         let known = states.iter().rposition(|state| *state == contents);
                         // Only the last record can be mistaken for a torn one.
-                        assert!(known >= Some(states.len() - 2), "{name}, bit {bit} of {at}");
+                        let is_recent = known.is_some_and(|known| known >= states.len() - 2);
+                        assert!(is_recent, "{name}, bit {bit} of {at}");
                         taken += 1;
                     }
                     Err(_) => refused += 1,

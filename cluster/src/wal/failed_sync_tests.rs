@@ -125,5 +125,9 @@ fn a_long_torn_record_is_erased_although_the_first_repair_fails() {
 
     disk.crash();
     let bytes = disk.read("wal-00000001").unwrap();
-    assert_eq!((bytes[SEGMENT_HEADER_SIZE], bytes[SIZE - 100]), (0, 0));
+    assert_eq!(
+        (bytes[SEGMENT_HEADER_SIZE], bytes[SIZE - 100]),
+        (0, 0),
+        "both ends of the torn record are erased"
+    );
 }

@@ -48,7 +48,7 @@ fn a_full_disk_takes_what_fits_keeps_the_rest_and_goes_on_by_itself() {
     let Progress { durable, failed, full } = wal.progress().borrow().clone();
     assert!(full && failed.is_none() && (2..last).contains(&durable), "{durable}, {failed:?}");
     assert!(!disk.names().unwrap().contains(&"spare".to_owned()), "no half of a file is left");
-    assert_eq!(wal.waiting() as u64, last - durable, "whoever feeds it can hold back");
+    assert_eq!(wal.waiting() as u64, last - durable, "the caller can see the backlog");
 
     disk.limit(None);
     until(&wal, |progress| progress.durable == last && !progress.full);
@@ -81,7 +81,11 @@ fn a_disk_is_full_before_the_segment_is() {
         ticket += 1;
         append(&wal, batch(ticket, vec![entry(ticket, 1, "still finds its place")]));
     }
-    assert_eq!(wal.metrics().segments.load(std::sync::atomic::Ordering::Relaxed), 1);
+    assert_eq!(
+        wal.metrics().segments.load(std::sync::atomic::Ordering::Relaxed),
+        1,
+        "everything fits into the first segment"
+    );
 
     // The log notices that there is space, even without a new batch.
     disk.limit(None);

@@ -114,12 +114,20 @@ mod tests {
         directory.remove("linked").unwrap();
         drop(directory);
 
-        assert_eq!(reader.read_to_end(&mut Vec::new()).unwrap(), 7);
+        assert_eq!(
+            reader.read_to_end(&mut Vec::new()).unwrap(),
+            7,
+            "the reader gets the bytes after its offset"
+        );
         assert_eq!(path("link").metadata().unwrap().len(), PIECE + 7);
     }
 
     #[test]
     fn a_small_file_is_closed_as_it_is() {
-        assert_eq!(left_of(PIECE), (PIECE, false));
+        assert_eq!(
+            left_of(PIECE),
+            (PIECE, false),
+            "the file has lost its name, but is not truncated"
+        );
     }
 }

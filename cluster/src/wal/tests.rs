@@ -237,7 +237,11 @@ fn a_log_cut_at_every_byte_is_refused_as_no_crash_shortens_a_file() {
     for length in 0..bytes.len() {
         assert_eq!(reopen(bytes[..length].to_vec(), &states), None, "cut at {length}");
     }
-    assert_eq!(reopen(bytes, &states), Some(states.len() - 1));
+    assert_eq!(
+        reopen(bytes, &states),
+        Some(states.len() - 1),
+        "the whole file gives the last state"
+    );
 }
 
 #[test]
@@ -353,8 +357,12 @@ fn a_crash_between_the_new_segment_and_the_end_mark_loses_nothing() {
         first[end - 1 - RECORD_HEADER_SIZE + kept..].fill(0);
         disk.put(&segment_name(1), first.clone());
         let (_, contents, _) = open(&disk, 512).unwrap();
-        assert_eq!(contents.entries.len() as u64, ticket - 1);
-        assert!(!disk.names().unwrap().contains(&segment_name(2)));
+        assert_eq!(
+            contents.entries.len() as u64,
+            ticket - 1,
+            "only the entry of the new segment is missing"
+        );
+        assert!(!disk.names().unwrap().contains(&segment_name(2)), "the unused segment is removed");
         disk.put(&segment_name(2), {
             let mut fresh = second.clone();
             fresh[SEGMENT_HEADER_SIZE..].fill(0);
@@ -377,7 +385,7 @@ fn an_error_of_sync_stays() {
     });
 
     assert!(failed);
-    assert_eq!(wal.progress().borrow().durable, 1);
+    assert_eq!(wal.progress().borrow().durable, 1, "the second batch was never synced");
     assert!(matches!(wal.append(batch(3, vec![])), Err(AppendError::Latched(_))));
 }
 

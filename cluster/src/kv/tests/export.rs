@@ -77,11 +77,19 @@ fn a_snapshot_of_an_earlier_version_is_read() {
     let mut store = Store::import(Bugs::NONE, state.into_iter().map(Ok)).unwrap();
     let value = Bytes::from("1");
     assert_eq!(store.get(b"a"), Some(&StoredValue { value, ..StoredValue::default() }));
-    assert_eq!(store.changes(9, &all_keys()), Err(TooOld { oldest: 10 }));
+    assert_eq!(
+        store.changes(9, &all_keys()),
+        Err(TooOld { oldest: 10 }),
+        "such a snapshot holds no changes"
+    );
 
     let action = Action::Delete { key: Bytes::from("a") };
     let retried = Command { session: 4, sequence: 3, acknowledged: 0, action };
-    assert_eq!(store.apply(10, &retried.encode()).answer, Answer::Mismatch);
+    assert_eq!(
+        store.apply(10, &retried.encode()).answer,
+        Answer::Mismatch,
+        "the stored answer is replayed"
+    );
     assert_eq!(parts(&copy(&store)), parts(&store));
 }
 

@@ -45,7 +45,7 @@ fn a_lease_takes_its_keys_with_it() {
     let from = store.applied() + 1;
     execute(&mut store, Action::RevokeLease { lease: 1 });
     let keys: Vec<&Bytes> = store.iter().map(|(key, _)| key).collect();
-    assert_eq!(keys, ["b", "c", "d"]);
+    assert_eq!(keys, ["b", "c", "d"], "later writes took `b` and `c` off lease 1");
     let deleted = Change { revision: from, key: value("a"), value: None };
     assert_eq!(watch(&mut store, from, &all_keys()), [deleted]);
 
@@ -83,16 +83,24 @@ fn a_retried_renewal_renews_the_lease_again() {
 fn a_lease_ends_when_it_was_not_renewed_for_its_time() {
     let mut store = with_leases(Bugs::NONE);
     let mut timers = LeaseTimers::default();
-    assert_eq!(timers.next(), None);
+    assert_eq!(timers.next(), None, "no timer runs before the first update");
     assert_eq!(end_due(&mut store, &mut timers, 0), 0);
 
     execute(&mut store, Action::RenewLease { lease: 1 });
     assert_eq!(end_due(&mut store, &mut timers, SECOND / 2), 0);
-    assert_eq!(end_due(&mut store, &mut timers, SECOND - 1), 0);
+    assert_eq!(end_due(&mut store, &mut timers, SECOND - 1), 0, "lease 2 has one microsecond left");
 
-    assert_eq!((end_due(&mut store, &mut timers, SECOND), store.lease_count()), (1, 1));
-    assert_eq!(timers.next(), Some(SECOND * 3 / 2));
-    assert_eq!((end_due(&mut store, &mut timers, SECOND * 3 / 2), store.lease_count()), (1, 0));
+    assert_eq!(
+        (end_due(&mut store, &mut timers, SECOND), store.lease_count()),
+        (1, 1),
+        "lease 2 ends, and the renewed lease stays"
+    );
+    assert_eq!(timers.next(), Some(SECOND * 3 / 2), "the renewal was seen after half a second");
+    assert_eq!(
+        (end_due(&mut store, &mut timers, SECOND * 3 / 2), store.lease_count()),
+        (1, 0),
+        "lease 1 ends too"
+    );
 }
 
 #[test]
@@ -108,7 +116,11 @@ fn a_renewal_that_the_leader_had_not_seen_saves_the_lease() {
         execute(&mut store, Action::EndLease { lease, renewed });
     }
 
-    assert_eq!(execute(&mut store, acquire(1)), Answer::Acquired(6));
+    assert_eq!(
+        execute(&mut store, acquire(1)),
+        Answer::Acquired(6),
+        "the renewed lease still exists"
+    );
     assert_eq!(execute(&mut store, acquire(2)), Answer::LeaseNotFound);
 }
 
@@ -119,9 +131,9 @@ fn with_the_bug_expiry_ignores_renewal_a_renewed_lease_ends() {
     let command = Command { session: 0, sequence: 0, acknowledged: 0, action };
     let expiry = Entry { term: 1, index: 4, payload: Payload::Command(command.encode()) };
 
-    assert_eq!(store.is_outdated_expiry(&expiry), Some(false));
+    assert_eq!(store.is_outdated_expiry(&expiry), Some(false), "the lease was not renewed yet");
     execute(&mut store, Action::RenewLease { lease: 1 });
-    assert_eq!(store.is_outdated_expiry(&expiry), Some(true));
+    assert_eq!(store.is_outdated_expiry(&expiry), Some(true), "the expiry names an older renewal");
     store.apply_entry(&expiry);
     assert_eq!(execute(&mut store, acquire(1)), Answer::LeaseNotFound);
 }
@@ -132,7 +144,7 @@ fn a_new_leader_measures_the_whole_time_anew_unless_a_bug_ends_all_leases() {
         let mut store = with_leases(bugs);
         let mut timers = LeaseTimers::default();
         let ended = end_due(&mut store, &mut timers, 5 * SECOND);
-        assert_eq!(ended, if bugs.is_empty() { 0 } else { 2 });
+        assert_eq!(ended, if bugs.is_empty() { 0 } else { 2 }, "only the bug ends the two leases");
         let marks = triggered(&mut store, Bug::LeaseEndsAtElection);
         assert_eq!(marks, usize::from(!bugs.is_empty()));
         timers.stop();
@@ -145,23 +157,31 @@ fn the_end_of_a_lease_is_proposed_again_if_nothing_came_of_it() {
     let mut store = with_leases(Bugs::NONE);
     let mut timers = LeaseTimers::default();
     timers.update(&mut store, 0);
-    assert_eq!(timers.take_due(SECOND).len(), 2);
-    assert_eq!(timers.take_due(SECOND + 1).len(), 0);
-    assert_eq!(timers.take_due(2 * SECOND).len(), 2);
+    assert_eq!(timers.take_due(SECOND).len(), 2, "both leases have expired");
+    assert_eq!(timers.take_due(SECOND + 1).len(), 0, "their ends were just proposed");
+    assert_eq!(timers.take_due(2 * SECOND).len(), 2, "neither end was applied");
 }
 
 #[test]
 fn one_client_holds_a_lock_and_the_next_one_gets_a_greater_token() {
     let mut store = with_leases(Bugs::NONE);
-    assert_eq!(execute(&mut store, acquire(0)), Answer::LeaseNotFound);
-    assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(4));
+    assert_eq!(execute(&mut store, acquire(0)), Answer::LeaseNotFound, "0 is no lease");
+    assert_eq!(
+        execute(&mut store, acquire(2)),
+        Answer::Acquired(4),
+        "the token is the index of the entry"
+    );
     assert_eq!(execute(&mut store, acquire(1)), Answer::Held(4));
-    assert_eq!(execute(&mut store, release(3)), Answer::Held(4));
+    assert_eq!(execute(&mut store, release(3)), Answer::Held(4), "a wrong token releases nothing");
     assert_eq!(execute(&mut store, release(4)), Answer::Released);
-    assert_eq!(execute(&mut store, release(4)), Answer::Held(0));
+    assert_eq!(execute(&mut store, release(4)), Answer::Held(0), "0 means that the lock is free");
     assert_eq!(execute(&mut store, acquire(1)), Answer::Acquired(9));
     execute(&mut store, Action::RevokeLease { lease: 1 });
-    assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(11));
+    assert_eq!(
+        execute(&mut store, acquire(2)),
+        Answer::Acquired(11),
+        "the lock ended with its lease"
+    );
 }
 
 #[test]
@@ -179,7 +199,7 @@ fn a_write_guarded_by_an_old_token_does_nothing() {
     assert!(write(&mut store, 3, "first"));
 
     execute(&mut store, Action::RevokeLease { lease: 1 });
-    assert!(!write(&mut store, 3, "late"));
+    assert!(!write(&mut store, 3, "late"), "the lock ended with its lease");
 
     assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(7));
     assert!(!write(&mut store, 3, "late") && write(&mut store, 7, "second"));
@@ -210,7 +230,7 @@ fn with_the_bug_token_from_lease_the_next_holder_gets_a_smaller_token() {
     assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(2));
     assert_eq!(execute(&mut store, release(2)), Answer::Released);
     assert_eq!(execute(&mut store, acquire(1)), Answer::Acquired(1));
-    assert_eq!(triggered(&mut store, Bug::TokenFromLease), 2);
+    assert_eq!(triggered(&mut store, Bug::TokenFromLease), 2, "both grants have triggered the bug");
 }
 
 #[test]
@@ -220,6 +240,10 @@ fn with_the_bug_snapshot_detaches_leases_a_restored_lock_outlives_its_lease() {
         execute(&mut store, acquire(1));
         let mut restored = Store::import(bugs, store.export().map(Ok)).unwrap();
         execute(&mut restored, Action::RevokeLease { lease: 1 });
-        assert_eq!(restored.read(b"lock").is_none(), bugs.is_empty());
+        assert_eq!(
+            restored.read(b"lock").is_none(),
+            bugs.is_empty(),
+            "only with the bug does the lock remain"
+        );
     }
 }

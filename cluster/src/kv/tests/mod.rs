@@ -152,5 +152,9 @@ fn bytes_that_are_no_command_change_nothing() {
     let mut store = Store::new(Bugs::NONE);
     assert_eq!(store.apply(1, b"").answer, Answer::Malformed);
     assert_eq!(store.apply(2, &[1; 40]).answer, Answer::Malformed);
-    assert_eq!((store.applied(), store.key_count()), (2, 0));
+    assert_eq!(
+        (store.applied(), store.key_count()),
+        (2, 0),
+        "the entries count as applied, and write no key"
+    );
 }

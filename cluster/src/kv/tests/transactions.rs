@@ -29,16 +29,16 @@ fn conditions_choose_the_operations_and_each_operation_sees_the_ones_before() {
 
     let first = run(Vec::new(), 1);
     let none = OperationResult::Value(None);
-    assert!(first.succeeded);
+    assert!(first.succeeded, "there are no conditions");
     assert_eq!(first.results, [none, done(), done(), stored("1+", 1, 1), done()]);
 
     let second = run(is("1"), 2);
-    assert!(!second.succeeded);
+    assert!(!second.succeeded, "the value is `1+`, not `1`");
     assert_eq!(second.results, [stored("1+", 1, 1)]);
 
     let third = run(is("1+"), 3);
     assert!(third.succeeded);
-    assert_eq!(third.results[3], stored("1+", 1, 3));
+    assert_eq!(third.results[3], stored("1+", 1, 3), "the key keeps the revision that created it");
 }
 
 #[test]
@@ -82,7 +82,10 @@ fn results_that_are_too_large_for_the_session_table_are_refused() {
     execute(&mut store, Action::Write { key: value("a"), value: vec![0; VALUE_MAX].into() });
     let reads = |count| vec![Operation::Read(value("a")); count];
     let query = |count| Transaction { then: reads(count), ..Transaction::default() };
-    assert!(store.query(&query(2)).is_some() && store.query(&query(3)).is_none());
+    assert!(
+        store.query(&query(2)).is_some() && store.query(&query(3)).is_none(),
+        "a result holds two of the largest values, but not three"
+    );
 
     let mut write = |count| {
         let operations = [reads(count), vec![set("b", "1")]].concat();
@@ -104,10 +107,22 @@ fn a_range_is_read_in_order_up_to_its_limit() {
         (entries.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), more)
     };
 
-    assert_eq!(read("b", "d", 0), (vec![value("b"), value("c")], false));
-    assert_eq!(read("b", "", 2), (vec![value("b"), value("c")], true));
-    assert_eq!(read("b", "", 3), (vec![value("b"), value("c"), value("d")], false));
-    assert_eq!(read("c", "b", 0), (vec![], false));
+    assert_eq!(
+        read("b", "d", 0),
+        (vec![value("b"), value("c")], false),
+        "the end is exclusive, and a limit of 0 is no limit"
+    );
+    assert_eq!(
+        read("b", "", 2),
+        (vec![value("b"), value("c")], true),
+        "an empty end is open, and `d` is past the limit"
+    );
+    assert_eq!(
+        read("b", "", 3),
+        (vec![value("b"), value("c"), value("d")], false),
+        "the limit is reached, but no key is left"
+    );
+    assert_eq!(read("c", "b", 0), (vec![], false), "a range that ends before its start is empty");
 }
 
 /// A snapshot written by an earlier version contains no revisions. A node that has applied the same
@@ -135,10 +150,18 @@ fn commands_of_earlier_versions_leave_no_revisions() {
     }
     assert_eq!(store.get(b"a"), Some(&StoredValue { value: value("2"), ..StoredValue::default() }));
     assert_eq!(store.get(b"b"), None);
-    assert_eq!(store.changes(6, &all_keys()), Err(TooOld { oldest: 7 }));
+    assert_eq!(
+        store.changes(6, &all_keys()),
+        Err(TooOld { oldest: 7 }),
+        "a watch starts only after the last old command"
+    );
 
     execute(&mut store, Action::Write { key: value("a"), value: value("4") });
-    assert_eq!(store.get(b"a").map(|stored| (stored.created, stored.revision)), Some((0, 7)));
+    assert_eq!(
+        store.get(b"a").map(|stored| (stored.created, stored.revision)),
+        Some((0, 7)),
+        "an old command created the key"
+    );
     assert_eq!(watch(&mut store, 7, &all_keys()).len(), 1);
 }
 
@@ -175,7 +198,11 @@ fn with_the_bug_transaction_at_leader_a_condition_holds_that_no_longer_does() {
             Answer::Transaction(result) => result.succeeded,
             other => panic!("{other:?}"),
         });
-        assert_eq!(succeeded, [true, !bugs.is_empty()]);
+        assert_eq!(
+            succeeded,
+            [true, !bugs.is_empty()],
+            "only with the bug does the second transaction succeed"
+        );
         assert_eq!(triggered(&mut store, Bug::TransactionAtLeader), usize::from(!bugs.is_empty()));
     }
 }

@@ -57,7 +57,7 @@ fn the_memory_for_large_values_is_bounded() {
     for _ in 0..40 {
         execute(&mut store, Action::Write { key: value("k"), value: vec![1; VALUE_MAX].into() });
     }
-    assert_eq!(oldest(&mut store), 38);
+    assert_eq!(oldest(&mut store), 38, "only the last three values are kept");
 }
 
 /// All changes of a transaction have the same revision, so they are never separated.
@@ -86,7 +86,11 @@ fn with_the_bug_watch_drops_change_only_the_newest_change_of_a_key_is_reported()
     assert_eq!(revisions(&watch(&mut store, 1, &all_keys())), [7, 8, 9]);
     assert_eq!(triggered(&mut store, Bug::WatchDropsChange), 1);
     assert_eq!(revisions(&watch(&mut store, 9, &all_keys())), [9]);
-    assert_eq!(triggered(&mut store, Bug::WatchDropsChange), 0);
+    assert_eq!(
+        triggered(&mut store, Bug::WatchDropsChange),
+        0,
+        "a single change leaves nothing to drop"
+    );
 }
 
 #[test]

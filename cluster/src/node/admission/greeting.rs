@@ -221,10 +221,10 @@ mod tests {
         let callee = node(2, Blank, &[(2, 20)]);
         assert_eq!(callee.check(&caller), Ok(()));
         let with = |founders| callee.check(&Greeting { founders, ..caller.clone() });
-        assert_eq!(with(None), Ok(()));
+        assert_eq!(with(None), Ok(()), "the caller does not know the founders");
         let message = with(Some([1, 2].into())).unwrap_err().to_string();
         assert!(message.contains("by nodes 1, 2, and node 2 to one founded by nodes 1, 2, 3"));
-        assert!(with(Some([1, 2, 3, 4].into())).is_err());
+        assert!(with(Some([1, 2, 3, 4].into())).is_err(), "the caller names one founder more");
     }
 
     #[test]
@@ -273,8 +273,15 @@ mod tests {
     #[test]
     fn a_blank_node_believes_a_node_with_data_but_no_other_blank_node() {
         let callee = node(2, Blank, &[(1, 11), (2, 20)]);
-        assert_eq!(callee.check(&node(1, Active, &[(1, 10)])), Ok(()));
-        assert!(callee.check(&node(1, Blank, &[(1, 10)])).is_err());
+        assert_eq!(
+            callee.check(&node(1, Active, &[(1, 10)])),
+            Ok(()),
+            "the caller has data, so its identity counts"
+        );
+        assert!(
+            callee.check(&node(1, Blank, &[(1, 10)])).is_err(),
+            "neither node has data, and they disagree"
+        );
     }
 
     #[test]

@@ -237,13 +237,19 @@ mod tests {
         let own = identities.own();
         identities.set_configuration(&Configuration::of([1, 2, 3]));
         assert!(identities.accepts(2, 77).await);
-        assert!(identities.accepts(2, 77).await && !identities.accepts(2, 78).await);
+        assert!(
+            identities.accepts(2, 77).await && !identities.accepts(2, 78).await,
+            "the first identity stays the only one"
+        );
 
         disk.crash();
         let identities = open(&disk);
         assert_eq!(identities.own(), own);
         identities.set_configuration(&Configuration::of([1, 2, 3]));
-        assert!(!identities.accepts(2, 78).await && identities.accepts(2, 77).await);
+        assert!(
+            !identities.accepts(2, 78).await && identities.accepts(2, 77).await,
+            "the identity has survived the crash"
+        );
         assert!(identities.accepts(3, 5).await && !identities.accepts(3, 6).await);
         assert_ne!(open(&MemoryDisk::new()).own(), own, "another directory, another identity");
     }
@@ -253,13 +259,19 @@ mod tests {
         let disk = MemoryDisk::new();
         let identities = open(&disk);
         identities.set_configuration(&Configuration::of([1, 2]));
-        assert!(identities.accepts(9, 1).await && identities.accepts(9, 2).await);
+        assert!(
+            identities.accepts(9, 1).await && identities.accepts(9, 2).await,
+            "node 9 is no member, so any identity passes"
+        );
         assert!(identities.accepts(2, 77).await);
 
         identities.set_configuration(&Configuration::of([1]));
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(2, 78).await, "the id was free");
-        assert!(!open(&disk).inner.known().accepts(2, 77).unwrap());
+        assert!(
+            !open(&disk).inner.known().accepts(2, 77).unwrap(),
+            "the file holds the new identity"
+        );
     }
 
     /// Waits up to a minute for another thread to make `condition` true. On timeout, the

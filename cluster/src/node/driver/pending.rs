@@ -194,13 +194,13 @@ mod tests {
         pending.appended(second, Position { term: 2, index: 5 });
 
         assert_eq!(pending.next_deadline(), Some(now));
-        assert_eq!(pending.take_expired(now).len(), 1);
-        assert!(pending.take(read).is_none());
-        assert!(pending.take_applied(4).is_none());
+        assert_eq!(pending.take_expired(now).len(), 1, "only the read is due");
+        assert!(pending.take(read).is_none(), "the read was taken when it expired");
+        assert!(pending.take_applied(4).is_none(), "no request waits for index 4");
 
         let terms: Vec<_> =
             std::iter::from_fn(|| pending.take_applied(5)).map(|(term, _)| term).collect();
-        assert_eq!(terms, [1, 2]);
+        assert_eq!(terms, [1, 2], "both proposals wait for index 5");
         assert_eq!((pending.count(), pending.next_deadline()), (0, None));
     }
 
@@ -213,8 +213,8 @@ mod tests {
         pending.appended(tag, Position { term: 1, index: 1 });
 
         assert_eq!(pending.take_proposals().len(), 1);
-        assert!(pending.take_applied(1).is_none());
-        assert_eq!(pending.take_all().len(), 1);
+        assert!(pending.take_applied(1).is_none(), "the proposal was already taken");
+        assert_eq!(pending.take_all().len(), 1, "the read is left");
     }
 
     #[test]
@@ -233,7 +233,7 @@ mod tests {
         pending.appended(old, Position { term: 1, index: 1 });
         assert!(pending.take_applied(1).is_none() && pending.take(old).is_none());
         assert_eq!(pending.take_expired(now).len(), 0, "the old deadline is nobody's");
-        assert_eq!(pending.count(), 1);
+        assert_eq!(pending.count(), 1, "the new request still waits");
     }
 
     #[test]
@@ -249,7 +249,11 @@ mod tests {
             assert!(pending.take(tag).is_some());
         }
 
-        assert_eq!((pending.slots.len(), pending.appended.len()), (2, 1));
+        assert_eq!(
+            (pending.slots.len(), pending.appended.len()),
+            (2, 1),
+            "finished requests share one slot, and leave no position"
+        );
         assert!(
             pending.deadlines.len() <= FINISHED_DEADLINES_MAX + 4,
             "{}",

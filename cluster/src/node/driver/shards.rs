@@ -229,8 +229,16 @@ mod tests {
             refusal_of_voters(&map.shards[0], &voters, &next, &set(silent)).map(|e| e.message)
         };
 
-        assert_eq!(refusal(&[1, 2, 3], &[2], &[2, 4]), None);
-        assert_eq!(refusal(&[1, 2, 3], &[4], &[2, 3]), None);
+        assert_eq!(
+            refusal(&[1, 2, 3], &[2], &[2, 4]),
+            None,
+            "the node that leaves is the silent one"
+        );
+        assert_eq!(
+            refusal(&[1, 2, 3], &[4], &[2, 3]),
+            None,
+            "the node that leaves is not in the shard"
+        );
 
         for (nodes, leaving, silent, advice) in [
             // Only node 1 would be left to answer.

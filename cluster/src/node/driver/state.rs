@@ -171,7 +171,7 @@ mod tests {
         };
 
         assert_eq!(write("a", 10), Some(1));
-        assert_eq!(write("b", CONTENT_MAX - 12), Some(2));
-        assert_eq!(write("c", 0), None);
+        assert_eq!(write("b", CONTENT_MAX - 12), Some(2), "keys and values fill the limit exactly");
+        assert_eq!(write("c", 0), None, "one more byte of a key is too much");
     }
 }

@@ -106,6 +106,6 @@ mod tests {
 
         timers.set(Timer::Election, now);
         timers.stop(Timer::Election);
-        assert_eq!(timers.next(), None);
+        assert_eq!(timers.next(), None, "a stopped timer is not due");
     }
 }

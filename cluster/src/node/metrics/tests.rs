@@ -212,7 +212,7 @@ async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
 
     let nothing = DiskUsage::default();
     assert_eq!(tokio::join!(probe.usage(), probe.usage()), (nothing, nothing));
-    assert!(calls.load(Ordering::Relaxed) <= 1);
+    assert!(calls.load(Ordering::Relaxed) <= 1, "the second scrape starts no second measurement");
 
     drop(release);
     timeout(PATIENCE, async { while probe.usage().await != measured {} }).await.unwrap();
@@ -279,5 +279,5 @@ fn finding_the_same_leader_again_is_no_change() {
     for (term, leader) in [(1, Some(2)), (1, None), (1, Some(2)), (2, None), (3, Some(2))] {
         changes.observe(term, leader);
     }
-    assert_eq!(changes.count, 2);
+    assert_eq!(changes.count, 2, "only the first leader of terms 1 and 3 counts");
 }

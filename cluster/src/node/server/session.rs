@@ -335,7 +335,10 @@ mod tests {
         );
 
         assert!(state.poll_answer(&mut context).is_ready());
-        assert!(state.poll_capacity(&mut context).is_ready());
+        assert!(
+            state.poll_capacity(&mut context).is_ready(),
+            "taking one answer makes room for one call"
+        );
     }
 
     #[test]
@@ -356,7 +359,7 @@ mod tests {
     fn a_stream_ends_when_the_last_call_was_answered() {
         let mut state = OutboxState { finished: true, outstanding: 1, ..OutboxState::default() };
         let mut context = Context::from_waker(Waker::noop());
-        assert!(state.poll_answer(&mut context).is_pending());
+        assert!(state.poll_answer(&mut context).is_pending(), "one call is not answered yet");
         state.answers.push_back((1, SessionResponse::default()));
         assert!(matches!(state.poll_answer(&mut context), Poll::Ready(Some(_))));
         assert!(matches!(state.poll_answer(&mut context), Poll::Ready(None)));

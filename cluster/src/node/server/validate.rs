@@ -245,7 +245,11 @@ mod tests {
         assert_eq!(reason(request(write(KEY_MAX + 1, 0))), Reason::TooLarge);
         assert_eq!(reason(request(write(1, VALUE_MAX + 1))), Reason::TooLarge);
         assert!(request_kind(request(write(KEY_MAX, VALUE_MAX))).is_ok());
-        assert_eq!(reason(Request { session: 5, ..request(write(1, 1)) }), Reason::Malformed);
+        assert_eq!(
+            reason(Request { session: 5, ..request(write(1, 1)) }),
+            Reason::Malformed,
+            "a session needs a sequence"
+        );
 
         let value = vec![0; VALUE_MAX + 1].into();
         let write = Write { key: Bytes::from("k"), value };
@@ -256,9 +260,12 @@ mod tests {
 
         let read =
             |consistency| Some(request::Operation::Read(Read { key: Bytes::new(), consistency }));
-        assert!(request_kind(Request { session: 5, ..request(read(0)) }).is_ok());
+        assert!(
+            request_kind(Request { session: 5, ..request(read(0)) }).is_ok(),
+            "a read needs no sequence"
+        );
         assert!(matches!(request_kind(request(read(1))), Ok(RequestKind::LeaseRead(_))));
         assert!(matches!(request_kind(request(read(2))), Ok(RequestKind::StaleRead(_))));
-        assert_eq!(reason(request(read(77))), Reason::Malformed);
+        assert_eq!(reason(request(read(77))), Reason::Malformed, "77 is no consistency level");
     }
 }

@@ -259,7 +259,7 @@ impl ShardDriver {
     fn follow(&mut self, view: &MapView) {
         let host_version = self.host.map().map(|map| map.version);
         if let Some(map) = &view.map
-            && Some(map.version) > host_version
+            && host_version.is_none_or(|known| map.version > known)
         {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
@@ -273,8 +273,13 @@ impl ShardDriver {
         }
 
         let version = view.map.as_ref().map(|map| map.version);
+        let is_behind_host = match (version, host_version) {
+            (Some(version), Some(host_version)) => version < host_version,
+            (None, Some(_)) => true,
+            (_, None) => false,
+        };
         // A node `directs` if it leads, is up to date, and is not changing the members.
-        if !view.directs || version < host_version {
+        if !view.directs || is_behind_host {
             return;
         }
 

@@ -103,9 +103,12 @@ mod tests {
 
         configuration.addresses = [(2, "nowhere".into())].into();
         book.set_configuration(&configuration);
-        assert_eq!(book.get(2), Some(at(30)));
+        assert_eq!(book.get(2), Some(at(30)), "an address that does not parse is ignored");
 
         (10..200).for_each(|id| book.report(id, at(40)));
-        assert!(book.get(199).is_none() && book.get(10).is_some());
+        assert!(
+            book.get(199).is_none() && book.get(10).is_some(),
+            "the number of reported addresses is bounded"
+        );
     }
 }

@@ -413,15 +413,19 @@ mod tests {
             queue.push(1, envelope(term));
         }
 
-        assert_eq!(old.next().await.map(|e| e.term), Some(1111));
-        assert_eq!(old.next().await.map(|e| e.term), Some(5));
+        assert_eq!(old.next().await.map(|e| e.term), Some(1111), "a stream begins with its hello");
+        assert_eq!(old.next().await.map(|e| e.term), Some(5), "messages 0 to 4 were dropped");
 
         let mut new = queue.stream(envelope(2222));
-        assert_eq!(old.next().await, None);
+        assert_eq!(old.next().await, None, "the new stream has ended the old one");
         assert_eq!(new.next().await.map(|e| e.term), Some(2222));
-        assert_eq!(new.next().await.map(|e| e.term), Some(6));
+        assert_eq!(new.next().await.map(|e| e.term), Some(6), "the new stream continues the queue");
 
         queue.push(QUEUE_BYTES, envelope(7777));
-        assert_eq!(new.next().await.map(|e| e.term), Some(7777));
+        assert_eq!(
+            new.next().await.map(|e| e.term),
+            Some(7777),
+            "a message of the full size displaces all others"
+        );
     }
 }

@@ -66,14 +66,18 @@ fn a_transaction_has_one_revision_above_those_of_all_its_shards() {
     let mut groups = Groups::new();
     (0..5).for_each(|_| drop(groups.result(transaction([append("a", "x")]))));
     let written = groups.result(transaction([append("a", "y"), append("z", "y"), read("a")]));
-    assert_eq!(written.revision, 6);
+    assert_eq!(written.revision, 6, "the shard of `a` was at revision 5");
 
     let later = groups.result(transaction([read("a"), read("z")]));
     let revisions = written.results[2..].iter().chain(&later.results).map(|result| match result {
         OperationResult::Value(Some(stored)) => (stored.created, stored.revision),
         other => panic!("{other:?}"),
     });
-    assert_eq!(revisions.collect::<Vec<_>>(), [(1, 6), (1, 6), (6, 6)]);
+    assert_eq!(
+        revisions.collect::<Vec<_>>(),
+        [(1, 6), (1, 6), (6, 6)],
+        "`a` dates from revision 1, and `z` from revision 6"
+    );
 }
 
 #[test]
@@ -90,7 +94,11 @@ fn a_value_or_a_result_that_is_too_large_aborts_in_all_shards() {
         vec![append("b", "x"), append("y", "x"), read("a"), read("a"), read("z"), read("z")],
     ] {
         assert_eq!(groups.run(0, 0, transaction(operations)), Response::Executed(None));
-        assert_eq!([0, 1].map(|place| groups.machines[place].counts()), [[1, 0, 0]; 2]);
+        assert_eq!(
+            [0, 1].map(|place| groups.machines[place].counts()),
+            [[1, 0, 0]; 2],
+            "each shard has only its first key, no lock and no decision"
+        );
     }
 }
 
@@ -111,11 +119,11 @@ fn a_session_that_was_evicted_is_not_mistaken_for_a_new_one() {
     };
 
     (1..=SESSIONS_MAX as u64 + 1).for_each(|session| drop(run(session, 1)));
-    assert_eq!(run(1, 1), Response::SessionExpired);
-    assert!(matches!(run(2, 1), Response::Replayed(Some(_))));
+    assert_eq!(run(1, 1), Response::SessionExpired, "session 1 is the oldest, so it was evicted");
+    assert!(matches!(run(2, 1), Response::Replayed(Some(_))), "session 2 is still known");
 
     (2..=ANSWERS_MAX as u64 + 1).for_each(|sequence| drop(run(2, sequence)));
-    assert_eq!(run(2, 1), Response::SessionStale);
+    assert_eq!(run(2, 1), Response::SessionStale, "the oldest answer was dropped");
     assert!(matches!(run(2, 2), Response::Replayed(Some(_))));
 }
 
@@ -125,7 +133,10 @@ fn a_transaction_stays_finished_when_it_is_no_longer_remembered_singly() {
     let last = 2 * (REMEMBERED_MAX as u64 + 10);
     (2..=last).step_by(2).for_each(|number| finished.insert(id(number)));
     assert!((2..=last).step_by(2).all(|number| finished.contains(id(number))));
-    assert!(finished.contains(id(1)) && !finished.contains(id(last - 1)));
+    assert!(
+        finished.contains(id(1)) && !finished.contains(id(last - 1)),
+        "an old ID counts as finished, but a recent one only if it was inserted"
+    );
 }
 
 #[test]
@@ -142,7 +153,11 @@ fn a_large_range_is_handed_over_and_deleted_in_many_steps() {
         groups.map = groups.map.switched().unwrap_or_else(|| groups.map.cleared());
     }
 
-    assert_eq!([0, 2].map(|place| groups.machines[place].counts()[0]), [1, 3001]);
+    assert_eq!(
+        [0, 2].map(|place| groups.machines[place].counts()[0]),
+        [1, 3001],
+        "only `b` stays, and `d` moves with the 3000 other keys"
+    );
     assert_eq!(groups.machines[2].range, Some(KeyRange { start: bytes("c"), end: bytes("na") }));
 
     let retry = groups.run(7, 1, transaction([append("b", "x"), append("d", "x")]));

@@ -46,18 +46,30 @@ fn founding_shards_cover_all_keys_and_spread_their_first_leaders() {
         assert_eq!(leaders.len(), count.min(3) as usize);
     }
 
-    assert_eq!(loads(&ShardMap::founding(4, &voters(12)), 12), [1; 12]);
+    assert_eq!(
+        loads(&ShardMap::founding(4, &voters(12)), 12),
+        [1; 12],
+        "four shards of three replicas use each of twelve nodes once"
+    );
 }
 
 #[test]
 fn a_split_takes_effect_when_the_map_is_switched() {
     let started = ShardMap::founding(2, &voters(5)).split(bytes("c"), vec![], &voters(5)).unwrap();
-    assert_eq!(started.shard_of(b"d").group, 1);
-    assert_eq!(started.relocate(b"z", vec![], &voters(5)), Err(Refused::Pending));
+    assert_eq!(started.shard_of(b"d").group, 1, "the source keeps the key until the switch");
+    assert_eq!(
+        started.relocate(b"z", vec![], &voters(5)),
+        Err(Refused::Pending),
+        "only one handover runs at a time"
+    );
 
     let done = completed(started);
-    assert_eq!([b"b", b"c", b"z"].map(|key| done.shard_of(key).group), [1, 3, 2]);
-    assert_eq!(done.first_range(3), None);
+    assert_eq!(
+        [b"b", b"c", b"z"].map(|key| done.shard_of(key).group),
+        [1, 3, 2],
+        "the new group 3 has the keys from `c` on"
+    );
+    assert_eq!(done.first_range(3), None, "group 3 is no founding group");
 
     // A shard begins at `c` already. The others name too few nodes, a node twice, and a non-voter.
     for (at, nodes) in
@@ -70,9 +82,17 @@ fn a_split_takes_effect_when_the_map_is_switched() {
 #[test]
 fn a_new_voter_gets_its_share_and_a_removed_one_loses_it() {
     let grown = rebalanced(ShardMap::founding(8, &voters(3)), &voters(4));
-    assert_eq!(loads(&grown, 4), [6; 4]);
-    assert_eq!(loads(&rebalanced(grown, &(2..=4).collect()), 4), [0, 8, 8, 8]);
-    assert_eq!(loads(&rebalanced(ShardMap::founding(2, &voters(1)), &voters(3)), 3), [2; 3]);
+    assert_eq!(loads(&grown, 4), [6; 4], "24 replicas are shared by four nodes");
+    assert_eq!(
+        loads(&rebalanced(grown, &(2..=4).collect()), 4),
+        [0, 8, 8, 8],
+        "three voters must each hold every shard"
+    );
+    assert_eq!(
+        loads(&rebalanced(ShardMap::founding(2, &voters(1)), &voters(3)), 3),
+        [2; 3],
+        "each shard grows to three replicas"
+    );
 }
 
 #[test]
@@ -80,14 +100,18 @@ fn no_new_group_gets_a_silent_voter_and_its_share_waits_for_it() {
     let founded = ShardMap::founding(8, &voters(6));
     let silent = Voters::from([2]);
     let shrunk = rebalanced_without(founded, &voters(5), &silent);
-    assert_eq!(loads(&shrunk, 6)[5], 0);
+    assert_eq!(loads(&shrunk, 6)[5], 0, "node 6 was removed");
     assert!(shrunk.shards.iter().all(|shard| shard.group <= 8 || !shard.nodes.contains(&2)));
 
     let founded = ShardMap::founding(8, &voters(3));
     let silent = Voters::from([4]);
     let waiting = rebalanced_without(founded, &voters(4), &silent);
-    assert_eq!(loads(&waiting, 4), [8, 8, 8, 0]);
-    assert_eq!(waiting.rebalanced(&(2..=4).collect(), &silent), None);
+    assert_eq!(loads(&waiting, 4), [8, 8, 8, 0], "the silent node 4 gets nothing yet");
+    assert_eq!(
+        waiting.rebalanced(&(2..=4).collect(), &silent),
+        None,
+        "only the silent node could replace node 1"
+    );
     assert_eq!(loads(&rebalanced(waiting, &voters(4)), 4), [6; 4]);
 }
 

@@ -72,9 +72,17 @@ async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledge
     let summary = task.await.unwrap().unwrap();
 
     assert_eq!(backup::verify(&file, |_| {}).unwrap(), summary);
-    assert_eq!((summary.keys, summary.is_closed, summary.voters), (1, true, vec![1, 2, 3]));
+    assert_eq!(
+        (summary.keys, summary.is_closed, summary.voters),
+        (1, true, vec![1, 2, 3]),
+        "the summary counts the keys of the copied state"
+    );
     let store = backup::load(&file, None).unwrap();
-    assert_eq!((store.key_count(), store.digests().data), (3, nodes.states().await[0].data));
+    assert_eq!(
+        (store.key_count(), store.digests().data),
+        (3, nodes.states().await[0].data),
+        "the archived entries add two keys"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,13 +178,21 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
             source.timeout = Duration::from_millis(300);
             let error = backup::take(&source, &file, pending(), |_| {}).await.unwrap_err();
             assert!(matches!(error, BackupError::Unavailable(_)), "{error}");
-            assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+            assert_eq!(
+                std::fs::read_dir(folder.path()).unwrap().count(),
+                0,
+                "a failed backup leaves no file"
+            );
             nodes.start_again(2);
             source = patient;
         }
 
         let summary = backup::take(&source, &file, pending(), |_| {}).await.unwrap();
-        assert_eq!((summary.node, summary.keys), (1, u64::from(bugs == Bugs::NONE)));
+        assert_eq!(
+            (summary.node, summary.keys),
+            (1, u64::from(bugs == Bugs::NONE)),
+            "only the bug loses the key"
+        );
     }
 }
 
@@ -224,5 +240,9 @@ async fn a_restored_cluster_and_an_old_node_beside_it_leave_each_other_alone() {
     let salvaged = folder.path().join("salvaged");
     backup::salvage(&nodes.data(3), 3, &salvaged).unwrap();
     let store = backup::load(&salvaged, None).unwrap();
-    assert_eq!((store.read(b"k"), store.read(b"new")), (Some("lost".into()), None));
+    assert_eq!(
+        (store.read(b"k"), store.read(b"new")),
+        (Some("lost".into()), None),
+        "the old node has only the writes of the old cluster"
+    );
 }

@@ -43,7 +43,11 @@ async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
     other.forward = true;
     assert_eq!(other.execute(write("k", "5")).await, Answer::Done);
     assert_eq!(other.execute(read("k")).await, Answer::value("5"));
-    assert_eq!(other.last.as_ref().map(|last| last.node), Some(leader));
+    assert_eq!(
+        other.last.as_ref().map(|last| last.node),
+        Some(leader),
+        "the leader has executed the request"
+    );
 
     let session = other.open_session().await.unwrap();
     let retry = Request { session, sequence: 1, ..write("once", "a") };
@@ -119,7 +123,10 @@ async fn a_stale_read_says_so_and_needs_nobody() {
     assert_eq!(client.execute(stale_read("k")).await, Answer::value("1"));
     assert_eq!(client.read_kind(), Some(ReadKind::Stale));
     client.deadline_ms = 100;
-    assert!(matches!(client.execute(read("k")).await, Answer::Error(..)));
+    assert!(
+        matches!(client.execute(read("k")).await, Answer::Error(..)),
+        "an ordinary read needs a quorum"
+    );
 }
 
 /// A recently confirmed leader serves reads from its lease. It does so only on request, only if

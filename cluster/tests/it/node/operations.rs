@@ -143,7 +143,10 @@ async fn a_lock_guards_writes_until_its_lease_ends() {
     };
     assert!(renewed.elapsed() >= Duration::from_millis(600) && next.token > held.token);
 
-    assert!(!transaction(&mut client, guarded_append(held.token, "data", "late")).await.succeeded);
+    assert!(
+        !transaction(&mut client, guarded_append(held.token, "data", "late")).await.succeeded,
+        "the old token guards nothing"
+    );
     assert_eq!(client.execute(read("data")).await, Answer::value("+"));
 
     let release = ReleaseLock { name: bytes("lock"), token: held.token };
@@ -167,7 +170,11 @@ async fn a_watch_is_resumed_on_another_node_after_a_restart() {
     let followers: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     let mut other = nodes.client(followers[0]).await;
     let mut watching = watch(&mut other, "b", 0).await;
-    assert_eq!(next(&mut watching).await.changes, []);
+    assert_eq!(
+        next(&mut watching).await.changes,
+        [],
+        "a watch from now on first reports only the revision"
+    );
 
     let texts: Vec<String> = (0..100).map(|number| number.to_string()).collect();
     for text in &texts[..50] {
@@ -261,7 +268,11 @@ async fn with_the_bug_watch_repeats_change_a_resumed_watch_reports_a_change_agai
         let (_, revision) = changes(&mut watch(&mut client, "", 1).await, 1).await;
         client.execute(write("k", "2")).await;
         let (second, _) = changes(&mut watch(&mut client, "", revision + 1).await, 1).await;
-        assert_eq!(values(&second).len(), if bugs.is_empty() { 1 } else { 2 });
+        assert_eq!(
+            values(&second).len(),
+            if bugs.is_empty() { 1 } else { 2 },
+            "only the bug repeats the first change"
+        );
     }
 }
 
@@ -289,6 +300,10 @@ async fn with_the_bug_skip_unchanged_write_a_repeated_write_is_not_logged() {
             assert_eq!(client.execute(write("k", value)).await, Answer::Done);
         }
         let logged = nodes.status(1).await.unwrap().last - before;
-        assert_eq!(logged, if bugs.is_empty() { 2 } else { 1 });
+        assert_eq!(
+            logged,
+            if bugs.is_empty() { 2 } else { 1 },
+            "only the bug skips the write of the same value"
+        );
     }
 }

@@ -275,5 +275,5 @@ async fn the_files_of_version_1_open_whole() {
     nodes.replace_data(1, &Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/data-of-shards-1"));
     nodes.start_again(1);
     assert_eq!(Patient::new(&nodes, 1).await.everything().await, ["a=1", "c=xxxxxx", "z=xxxxxx"]);
-    assert_eq!(list(&nodes, 1).await.shards.len(), 3);
+    assert_eq!(list(&nodes, 1).await.shards.len(), 3, "the two shards were split once");
 }

@@ -230,7 +230,11 @@ fn every_bug_is_hunted_here_or_has_its_test_named() {
     let hunted = tables.into_iter().flatten().map(|Row(bug, ..)| *bug);
     let named: Vec<Bug> = hunted.chain(FOUND_ELSEWHERE.map(|(bug, _)| bug)).collect();
     let once: BTreeSet<Bug> = named.iter().copied().collect();
-    assert_eq!((named.len(), once), (Bug::ALL.len(), Bug::ALL.into_iter().collect()));
+    assert_eq!(
+        (named.len(), once),
+        (Bug::ALL.len(), Bug::ALL.into_iter().collect()),
+        "every bug is named exactly once"
+    );
 }
 
 /// A minimum detection rate: the bug, the cluster size, how many of the first [`SEEDS`] seeds must
@@ -312,7 +316,8 @@ fn how_long_until_each_bug_is_found() {
     let nodes = std::env::var("NODES").map_or(5, |nodes| nodes.parse().expect("a number"));
     for bug in Bug::ALL {
         let elsewhere = FOUND_ELSEWHERE.iter().any(|(other, _)| *other == bug);
-        if elsewhere || !asked.is_empty() && !asked.split(',').any(|name| name == bug.name()) {
+        let is_selected = asked.is_empty() || asked.split(',').any(|name| name == bug.name());
+        if elsewhere || !is_selected {
             continue;
         }
 

@@ -86,7 +86,7 @@ fn section_6_a_node_without_a_configuration_waits_and_never_campaigns() {
     assert_eq!((network.role(2), network.machines[&2].core().term()), (Role::Follower, 0));
 
     network.event(2, Event::Receive(Message { from: 1, to: 2, term: 0, body: Body::TimeoutNow }));
-    assert_eq!(network.role(2), Role::Follower);
+    assert_eq!(network.role(2), Role::Follower, "it ignores even a request to campaign");
 }
 
 #[test]
@@ -114,7 +114,11 @@ fn thesis_4_2_2_a_leader_that_removed_itself_may_be_needed_once_more() {
     network.sync(1);
     network.deliver_if(|message| message.to == 1);
     network.sync(1);
-    assert_eq!((voters(&network, 1), network.terms(1).len()), (vec![2], 3));
+    assert_eq!(
+        (voters(&network, 1), network.terms(1).len()),
+        (vec![2], 3),
+        "the log of n1 has its no-op and both configurations"
+    );
     assert!(network.machines[&2].core().configuration().is_joint());
 
     network.in_flight.clear();
@@ -158,13 +162,17 @@ fn thesis_3_10_what_was_proposed_before_a_transfer_is_committed_by_either_leader
     network.settle();
 
     assert_eq!((network.role(1), network.role(2)), (Role::Follower, Role::Leader));
-    assert_eq!((network.commit(2), network.terms(2)), (4, vec![1, 1, 1, 2]));
+    assert_eq!(
+        (network.commit(2), network.terms(2)),
+        (4, vec![1, 1, 1, 2]),
+        "two no-ops, `a` and `b`, but not `c`"
+    );
     assert_eq!(rejections(&network, 1), [Rejection::Transferring]);
     let ended = network.effects_of(1, |effect| match effect {
         Effect::TransferEnded { moved, .. } => Some(*moved),
         _ => None,
     });
-    assert_eq!(ended, [true]);
+    assert_eq!(ended, [true], "one transfer has ended, with success");
 }
 
 /// Ongaro's scenario from 2015. n1 adds n5, and only n5 learns of it. n2 becomes leader and removes
@@ -251,7 +259,11 @@ fn joint_stuck_never_ends_after_a_change_of_leader() {
 
         network.change(2, Change::Remove { id: 1 });
         settle_with_heartbeats(&mut network, 2);
-        assert_eq!(voters(&network, 2).len(), if stuck { 2 } else { 1 });
+        assert_eq!(
+            voters(&network, 2).len(),
+            if stuck { 2 } else { 1 },
+            "a stuck cluster refuses the next change"
+        );
     }
 }
 

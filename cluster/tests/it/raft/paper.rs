@@ -86,7 +86,7 @@ fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
 
     receive(&mut network, 2, 1, 1, Body::AppendAccepted { matched: last.index });
     receive(&mut network, 2, 1, 1, Body::HeartbeatAnswer { round: 1 });
-    assert_eq!(network.commit(1), last.index - 1);
+    assert_eq!(network.commit(1), last.index - 1, "the old answer does not commit the last entry");
 
     let mut network = Network::new(3, |_| {});
     network.isolate(1);
@@ -97,9 +97,9 @@ fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
     assert_eq!((network.role(1), network.machines[&1].core().term()), (Role::Candidate, 2));
 
     receive(&mut network, 2, 1, 1, Body::VoteAnswer { granted: true });
-    assert_eq!(network.role(1), Role::Candidate);
+    assert_eq!(network.role(1), Role::Candidate, "the vote is of term 1");
     receive(&mut network, 2, 1, 2, Body::VoteAnswer { granted: true });
-    assert_eq!(network.role(1), Role::Leader);
+    assert_eq!(network.role(1), Role::Leader, "the vote is of the current term");
 }
 
 #[test]
@@ -116,7 +116,11 @@ fn section_5_2_a_node_votes_once_a_term_and_repeats_itself_when_asked_again() {
 
     let votes: Vec<_> = network.sent(1).into_iter().map(|vote| (vote.to, vote.body)).collect();
     let vote = |granted| Body::VoteAnswer { granted };
-    assert_eq!(votes, [(2, vote(true)), (3, vote(false)), (4, vote(false)), (2, vote(true))]);
+    assert_eq!(
+        votes,
+        [(2, vote(true)), (3, vote(false)), (4, vote(false)), (2, vote(true))],
+        "only n2 gets the vote, also after the restart"
+    );
 }
 
 #[test]
@@ -192,7 +196,7 @@ fn figure_7_a_leader_makes_every_log_its_own() {
         for id in 1..=7 {
             assert_eq!(network.terms(id), [LEADER, &[8]].concat(), "n{id}");
         }
-        assert_eq!(network.commit(1), 11);
+        assert_eq!(network.commit(1), 11, "the no-op commits the ten entries before it");
     }
 }
 
@@ -297,7 +301,7 @@ fn section_5_5_a_repeated_append_changes_nothing() {
     network.in_flight.extend(copies);
     network.settle();
     assert_eq!(network.machines[&2].disk, before);
-    assert_eq!(network.commit(1), 3);
+    assert_eq!(network.commit(1), 3, "the no-op, `a` and `b`");
 }
 
 #[test]
@@ -318,7 +322,8 @@ fn section_8_a_deposed_leader_answers_no_read_and_its_successor_sees_all() {
     };
     assert_eq!(
         (network.effects_of(1, ready), network.effects_of(2, ready)),
-        (vec![], vec![(2, 3)])
+        (vec![], vec![(2, 3)]),
+        "only the new leader answers, with `new` at index 3"
     );
 
     network.cut.clear();
@@ -377,15 +382,27 @@ fn figure_13_1_a_snapshot_of_an_earlier_term_is_answered_with_the_present_one() 
     let answer = network.sent(2).pop().unwrap();
     assert_eq!((answer.to, answer.term), (1, 3));
     assert!(matches!(answer.body, Body::AppendRejected { .. }) && !restored(&network));
-    assert_eq!((network.terms(2), network.commit(2)), (vec![1], 0));
+    assert_eq!(
+        (network.terms(2), network.commit(2)),
+        (vec![1], 0),
+        "the old snapshot changes nothing"
+    );
 }
 
 #[test]
 fn figure_13_6_what_follows_the_last_included_entry_is_retained() {
     let network = figure_13(&[1, 2, 2, 3, 3], 0, 3);
-    assert_eq!((network.terms(2), network.commit(2)), (vec![1, 2, 2, 3, 3], 3));
+    assert_eq!(
+        (network.terms(2), network.commit(2)),
+        (vec![1, 2, 2, 3, 3], 3),
+        "the log stays, and is committed up to the snapshot"
+    );
     assert!(!restored(&network), "the log itself says what is to be applied");
-    assert_eq!(network.machines[&2].applied.len(), 3);
+    assert_eq!(
+        network.machines[&2].applied.len(),
+        3,
+        "only the entries that the snapshot covers are applied"
+    );
 }
 
 #[test]

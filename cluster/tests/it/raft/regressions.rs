@@ -81,7 +81,7 @@ fn etcd_8243_a_node_of_a_lower_term_takes_part_in_elections() {
         network.crash(1);
         network.cut.clear();
         let terms = [2, 3].map(|id| network.machines[&id].core().term());
-        assert_eq!(terms, [5, 1]);
+        assert_eq!(terms, [5, 1], "n3 has missed four elections");
         assert_eq!(eventual_leader(&mut network, &order), Some(2), "it has the longer log");
     }
 }
@@ -96,7 +96,7 @@ fn etcd_8501_a_higher_term_and_a_longer_log_do_not_block_each_other() {
         network.crash(1);
         network.machine(1).disk.hard_state = HardState { term: 7, vote: None };
         network.restart(1);
-        assert_eq!(eventual_leader(&mut network, &order), Some(2));
+        assert_eq!(eventual_leader(&mut network, &order), Some(2), "only n2 has the longest log");
     }
 }
 
@@ -171,7 +171,11 @@ fn etcd_14143_a_heartbeat_tells_what_is_committed() {
     heartbeat(&mut network, 1);
     network.propose(1, &["a"]);
     network.settle();
-    assert_eq!((network.commit(1), network.commit(2), network.commit(3)), (2, 1, 1));
+    assert_eq!(
+        (network.commit(1), network.commit(2), network.commit(3)),
+        (2, 1, 1),
+        "the followers do not know yet that `a` is committed"
+    );
 
     heartbeat(&mut network, 1);
     assert_eq!((network.commit(2), network.commit(3)), (2, 2));
@@ -210,7 +214,7 @@ fn camunda_6269_a_node_answers_while_it_receives_a_snapshot() {
     }
 
     let answers = network.sent(3).split_off(before);
-    assert_eq!(answers.len(), 5);
+    assert_eq!(answers.len(), 5, "each heartbeat has its answer");
     assert!(answers.iter().all(|m| matches!(m.body, Body::HeartbeatAnswer { .. })));
 
     assert!(network.end_transfer(1, 3, true));
@@ -340,11 +344,15 @@ fn openraft_511_an_append_from_before_the_base_erases_nothing() {
     network.propose(1, &["c"]);
     network.settle();
     let core = network.machines[&2].core();
-    assert_eq!((core.first(), core.last().index), (4, 4));
+    assert_eq!(
+        (core.first(), core.last().index),
+        (4, 4),
+        "the snapshot covers the log up to 3, and only `c` is left"
+    );
 
     let base = Position { term: 1, index: 1 };
     receive(&mut network, 1, 2, 1, Body::Append { base, entries: Vec::new(), commit: 0 });
-    assert_eq!(network.machines[&2].core().last().index, 4);
+    assert_eq!(network.machines[&2].core().last().index, 4, "the old append has erased nothing");
     let answer = network.sent(2).pop().map(|message| message.body);
     assert!(matches!(answer, Some(Body::AppendAccepted { .. })), "{answer:?}");
 }
@@ -393,7 +401,7 @@ fn hashicorp_606_a_former_leader_may_be_elected_again() {
     network.deliver();
     network.timeout(1, Timer::Election);
     network.timeout(1, Timer::Election);
-    assert_eq!(network.role(1), Role::Follower);
+    assert_eq!(network.role(1), Role::Follower, "a leader without a quorum steps down");
 
     network.cut.clear();
     network.timeout(1, Timer::Election);
@@ -431,7 +439,7 @@ fn consul_866_what_a_snapshot_covers_leaves_the_disk() {
         network.settle();
         network.snapshot(1);
         network.settle();
-        assert_eq!(network.machines[&1].disk.log.len(), 2);
+        assert_eq!(network.machines[&1].disk.log.len(), 2, "only the tail of two entries stays");
     }
 
     let name = "a_compacted_log_keeps_what_follows_and_the_vote_and_loses_its_old_segments";

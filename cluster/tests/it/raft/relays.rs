@@ -27,7 +27,7 @@ fn relays_and_the_reads_of_learners_keep_every_promise() {
         let plan = Plan { leases: seed % 5 == 0, trace, ..short(seed) };
         let outcome = simulate_with(&plan, relays(1 + seed % 3));
         assert_eq!(outcome.violation, None, "seed {seed}, {:#?}", outcome.actions);
-        assert_eq!((outcome.reached, outcome.triggered), (0, 0));
+        assert_eq!((outcome.reached, outcome.triggered), (0, 0), "no bug is switched on");
         for (count, text) in counts.iter_mut().zip(lines) {
             *count += outcome.trace.iter().filter(|line| line.contains(text)).count();
         }

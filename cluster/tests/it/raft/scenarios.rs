@@ -314,7 +314,11 @@ fn readindex_no_term_misses_what_the_last_leader_acknowledged() {
             network.sync(id);
         }
         network.deliver_if(|message| message.to == 1);
-        assert_eq!((network.commit(1), network.commit(2)), (2, 1));
+        assert_eq!(
+            (network.commit(1), network.commit(2)),
+            (2, 1),
+            "only n1 knows that `a` is committed"
+        );
 
         network.in_flight.clear();
         [1, 2, 3].into_iter().for_each(|id| network.timeout(id, Timer::Contact));
@@ -404,7 +408,7 @@ fn a_node_survives_losing_what_it_had_committed() {
     network.isolate(3);
     network.propose(1, &["a", "b"]);
     network.settle();
-    assert_eq!((network.commit(1), network.commit(3)), (3, 0));
+    assert_eq!((network.commit(1), network.commit(3)), (3, 0), "n3 is cut off");
 
     // n3 has only the first entry, but wins the election.
     network.cut.clear();

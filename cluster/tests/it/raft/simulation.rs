@@ -129,7 +129,7 @@ fn a_run_is_cut_into_equal_episodes() {
         episodes(1, 3, seconds, Bugs::NONE).map(|plan| plan.length / SECOND).collect()
     };
     assert_eq!(lengths(10), [10]);
-    assert_eq!(lengths(150), [50, 50, 50]);
+    assert_eq!(lengths(150), [50, 50, 50], "an episode lasts at most 60 seconds");
     assert_eq!(lengths(600), [60; 10]);
 }
 

@@ -207,7 +207,10 @@ mod tests {
         assert!(proof.effective);
         assert_eq!(proof.reason, "keys m.. went from group 1 on n1 to group 2 on n3");
 
-        assert!(!prove(&started, &before).effective);
-        assert!(!prove(&StartedHandover { before: after.clone(), group: 2 }, &after).effective);
+        assert!(!prove(&started, &before).effective, "the map does not name the new group");
+        assert!(
+            !prove(&StartedHandover { before: after.clone(), group: 2 }, &after).effective,
+            "the group was there before the fault"
+        );
     }
 }

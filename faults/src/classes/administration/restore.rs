@@ -203,7 +203,7 @@ mod tests {
         assert!(!nothing.effective && !prove(&Value::Null).effective);
         assert_eq!(nothing.reason, "no backup was restored: no leader");
 
-        assert!(prove(&json!([cut])).effective);
+        assert!(prove(&json!([cut])).effective, "an unusable backup was tried out too");
         let proof = prove(&json!([down, read]));
         assert_eq!((proof.effective, &*proof.reason), (true, "backups restored and read: 1 of 2"));
         assert_eq!(proof.evidence["backups"], json!([down, read]));

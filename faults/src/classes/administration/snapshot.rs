@@ -103,6 +103,9 @@ mod tests {
         let taken = |before: u64| json!([{"node": "n1", "before": before, "after": 9}]);
         assert!(prove(&taken(8)).effective);
         assert_eq!(prove(&taken(8)).reason, "the snapshot of n1 now covers entry 9");
-        assert!(!prove(&taken(9)).effective && !prove(&Value::Null).effective);
+        assert!(
+            !prove(&taken(9)).effective && !prove(&Value::Null).effective,
+            "the snapshot is unchanged, or none was seen"
+        );
     }
 }

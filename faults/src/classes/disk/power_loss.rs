@@ -418,7 +418,10 @@ mod tests {
     #[test]
     fn the_power_fails_in_the_second_or_the_third_slow_sync() {
         let is_in_third = |seed: &u64| slow_time(100, *seed).as_millis() >= 200;
-        assert!((30..70).contains(&(0..100).filter(is_in_third).count()));
+        assert!(
+            (30..70).contains(&(0..100).filter(is_in_third).count()),
+            "about half of the seeds choose the third sync"
+        );
         assert!((0..100).all(|seed| (100..300).contains(&slow_time(100, seed).as_millis())));
     }
 }

@@ -313,10 +313,13 @@ mod tests {
             prove_all(&delta(LinkCounters { dialled: 1, ..LinkCounters::default() })).effective
         );
 
-        assert!(!prove_all(&delta(LinkCounters::default())).effective);
-        assert!(!prove_all(&delta(LinkCounters { forwarded_bytes: 1, ..tried })).effective);
+        assert!(!prove_all(&delta(LinkCounters::default())).effective, "no client tried");
+        assert!(
+            !prove_all(&delta(LinkCounters { forwarded_bytes: 1, ..tried })).effective,
+            "a byte has passed"
+        );
         assert!(!prove_all(&delta(LinkCounters { ends: 1, ..tried })).effective);
-        assert!(!prove_all(&[]).effective);
+        assert!(!prove_all(&[]).effective, "there are no counters");
     }
 
     #[test]
@@ -325,13 +328,19 @@ mod tests {
         let how = ClientCutOptions { whom: ClientScope::One, held: HeldDirection::Answers };
         let before = ConnectionBytes { id: 7, passed: [1, 1] };
         let asked = ConnectionBytes { id: 7, passed: [9, 1] };
-        assert!(prove_one(how, &tried, &[before], &[asked]).effective);
+        assert!(
+            prove_one(how, &tried, &[before], &[asked]).effective,
+            "only answers are held, so requests may pass"
+        );
 
         let answered = ConnectionBytes { id: 7, passed: [1, 2] };
-        assert!(!prove_one(how, &tried, &[before], &[answered]).effective);
-        assert!(!prove_one(how, &tried, &[before], &[]).effective);
-        assert!(!prove_one(how, &delta(LinkCounters::default()), &[before], &[asked]).effective);
-        assert!(!prove_one(how, &tried, &[], &[]).effective);
+        assert!(!prove_one(how, &tried, &[before], &[answered]).effective, "an answer has passed");
+        assert!(!prove_one(how, &tried, &[before], &[]).effective, "the connection is gone");
+        assert!(
+            !prove_one(how, &delta(LinkCounters::default()), &[before], &[asked]).effective,
+            "nothing tried to pass"
+        );
+        assert!(!prove_one(how, &tried, &[], &[]).effective, "no connection was held");
     }
 
     #[test]
@@ -339,7 +348,10 @@ mod tests {
         let source = "127.0.0.1:1".parse().unwrap();
         let open = [ClientConnection { id: 7, node: NodeId(2), source, forwarded_bytes: [0, 0] }];
         assert_eq!(unused(vec![NodeId(1), NodeId(2)], &open), [NodeId(1)]);
-        assert!(unused(vec![NodeId(1), NodeId(3)], &open).is_empty());
+        assert!(
+            unused(vec![NodeId(1), NodeId(3)], &open).is_empty(),
+            "neither node has clients, so none is spared"
+        );
     }
 
     #[test]

@@ -166,9 +166,18 @@ mod tests {
         let hung = LinkCounters { flaps: 2, hung: 1, ..LinkCounters::default() };
         assert!(prove(&[delta(hung)]).effective);
 
-        assert!(!prove(&[]).effective);
-        assert!(!prove(&[delta(LinkCounters { leaked_bytes: 1, ..good })]).effective);
-        assert!(!prove(&[delta(good), delta(LinkCounters { flaps: 1, ..good })]).effective);
-        assert!(!prove(&[delta(LinkCounters { held_bytes: 0, ..good })]).effective);
+        assert!(!prove(&[]).effective, "there are no counters");
+        assert!(
+            !prove(&[delta(LinkCounters { leaked_bytes: 1, ..good })]).effective,
+            "a byte crossed a held link"
+        );
+        assert!(
+            !prove(&[delta(good), delta(LinkCounters { flaps: 1, ..good })]).effective,
+            "each link must be held twice"
+        );
+        assert!(
+            !prove(&[delta(LinkCounters { held_bytes: 0, ..good })]).effective,
+            "nothing tried to cross"
+        );
     }
 }

@@ -246,10 +246,13 @@ mod tests {
 
     #[test]
     fn only_lateness_is_a_proof() {
-        assert!(!prove(&[]).effective);
+        assert!(!prove(&[]).effective, "there are no counters");
         assert!(!prove(&[delta(0, 0)]).effective, "bytes passed in time");
         assert!(!prove(&[delta(10, 5)]).effective, "half of it too early");
-        assert!(prove(&[delta(0, 0), delta(10, 4)]).effective);
+        assert!(
+            prove(&[delta(0, 0), delta(10, 4)]).effective,
+            "one link that was mostly late is enough"
+        );
     }
 
     #[test]

@@ -253,13 +253,16 @@ mod tests {
             assert_eq!(proof(accept, taken), enough, "{accept:?}");
             assert!(!proof(accept, LinkCounters { opened: 1, ..taken }), "{accept:?}");
         }
-        assert!(!prove(AcceptPolicy::Hang, &[]).effective);
+        assert!(!prove(AcceptPolicy::Hang, &[]).effective, "there are no counters");
 
         assert!(
             proof(AcceptPolicy::Refuse, LinkCounters { closed: 0, ..all }),
             "on a packet network"
         );
-        assert!(!proof(AcceptPolicy::Refuse, LinkCounters { closed: 0, refused: 0, ..all }));
+        assert!(
+            !proof(AcceptPolicy::Refuse, LinkCounters { closed: 0, refused: 0, ..all }),
+            "a packet network that refused no call proves nothing"
+        );
     }
 
     #[test]

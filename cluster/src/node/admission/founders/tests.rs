@@ -129,7 +129,11 @@ fn after_a_change_of_members_the_directory_counts() {
     let changed = Configuration::of([1, 2, 4]);
     for recovered in [voted(2, std::slice::from_ref(&changed)), with_snapshot(changed)] {
         let advice = |peers| compare(&founder(1, peers), &known(&[1, 2, 3]), &recovered).unwrap();
-        assert_eq!((advice(&[2, 3]), advice(&[2, 4])), (None, None));
+        assert_eq!(
+            (advice(&[2, 3]), advice(&[2, 4])),
+            (None, None),
+            "the flags may name the founders or the current members"
+        );
         assert!(advice(&[]).unwrap().contains("a cluster of nodes 1, 2, 4"));
     }
 }
@@ -174,8 +178,16 @@ fn a_directory_that_has_lost_a_file_is_refused() {
 fn an_older_directory_shows_its_founders_by_the_members_that_it_has_heard() {
     let state = voted(2, &[]);
     let right = founder(1, &[2, 3]);
-    assert_eq!(upgrade(&right, &state, &[2, 3]), Ok((known(&[1, 2, 3]), true)));
-    assert_eq!(upgrade(&right, &state, &[2]), Ok((Founders::Assumed([1, 2, 3].into()), false)));
+    assert_eq!(
+        upgrade(&right, &state, &[2, 3]),
+        Ok((known(&[1, 2, 3]), true)),
+        "both peers were heard, so the founders are stored"
+    );
+    assert_eq!(
+        upgrade(&right, &state, &[2]),
+        Ok((Founders::Assumed([1, 2, 3].into()), false)),
+        "node 3 was never heard, so nothing is stored"
+    );
     for wrong in [founder(1, &[]), founder(1, &[2]), joiner(1)] {
         assert!(upgrade(&wrong, &state, &[2, 3]).unwrap_err().contains("nodes 1, 2, 3"));
     }
@@ -206,8 +218,12 @@ fn an_older_directory_opens_on_a_full_disk_but_a_new_one_does_not() {
     let heard = [2].into();
     disk.fill();
     let settled = |stored, state| settle(&config, &disk, &stored, &state, &heard).ok();
-    assert_eq!(settled(Stored::OnlyIdentity, voted(2, &[])), Some(known(&[1, 2])));
-    assert_eq!(settled(Stored::Nothing, Recovered::default()), None);
+    assert_eq!(
+        settled(Stored::OnlyIdentity, voted(2, &[])),
+        Some(known(&[1, 2])),
+        "the older directory opens"
+    );
+    assert_eq!(settled(Stored::Nothing, Recovered::default()), None, "the new directory does not");
 }
 
 #[test]
@@ -218,9 +234,15 @@ fn deleting_the_founders_is_advised_only_if_all_majorities_overlap() {
     };
 
     let state = voted(2, &[]);
-    assert!(advises(&[1, 2], &[2, 3], &state));
-    assert!(!advises(&[1, 2, 3], &[2, 3, 4, 5], &state));
-    assert!(!advises(&[1, 2], &[3, 4], &state));
-    assert!(!advises(&[1], &[2], &state));
+    assert!(
+        advises(&[1, 2], &[2, 3], &state),
+        "every majority of three nodes includes node 1 or 2"
+    );
+    assert!(
+        !advises(&[1, 2, 3], &[2, 3, 4, 5], &state),
+        "nodes 3, 4 and 5 are a majority without nodes 1 and 2"
+    );
+    assert!(!advises(&[1, 2], &[3, 4], &state), "node 2 is not among the named nodes");
+    assert!(!advises(&[1], &[2], &state), "node 1 was a majority alone");
     assert!(!advises(&[1, 2], &[2, 3], &with_snapshot(Configuration::of([1, 2]))));
 }

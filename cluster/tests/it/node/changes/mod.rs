@@ -83,7 +83,7 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
     nodes.join(4);
     let malformed = Change::AddLearner(AddLearner { id: 4, address: "nowhere".to_owned() });
     assert_eq!(nodes.change(leader, malformed).await.unwrap().reason(), Reason::Malformed);
-    assert_eq!(nodes.change(leader, learner(&nodes, 4)).await, None);
+    assert_eq!(nodes.change(leader, learner(&nodes, 4)).await, None, "a valid change has no error");
     let again = nodes.change(leader, learner(&nodes, 4)).await.unwrap();
     assert_eq!(again.reason(), Reason::InvalidChange);
 
@@ -191,7 +191,7 @@ async fn a_wiped_node_is_refused() {
 
     let commit = nodes.status(leader).await.unwrap().commit;
     let after = nodes.until(wiped, |status| status.applied >= commit).await;
-    assert!(after.identity != before && before != 0);
+    assert!(after.identity != before && before != 0, "the new directory has another identity");
     assert_eq!(client.execute(read("k")).await, Answer::value("2"));
 }
 

@@ -87,7 +87,7 @@ async fn a_founder_that_disagrees_on_its_first_start_takes_no_part() {
     testbed.start_founders("a", &[2, 3]).await;
     testbed.execute(2, write("k", "1")).await;
     sleep(SEVERAL_ELECTIONS).await;
-    assert_eq!(testbed.status(1).await.term, 0);
+    assert_eq!(testbed.status(1).await.term, 0, "node 1 has seen no term");
 
     testbed.stop(1).await.unwrap();
     let message = testbed.start(1, testbed.founder("a", 1)).await.unwrap_err().to_string();
@@ -126,7 +126,11 @@ async fn a_node_of_a_cluster_with_the_same_ids_and_addresses_keeps_its_data() {
     let before = testbed.status(3).await;
     sleep(SEVERAL_ELECTIONS).await;
     let after = testbed.status(3).await;
-    assert_eq!((after.term, after.last, after.leader), (before.term, before.last, 0));
+    assert_eq!(
+        (after.term, after.last, after.leader),
+        (before.term, before.last, 0),
+        "the foreign node is unchanged, and has no leader"
+    );
     assert_eq!(testbed.execute(1, read("owner")).await, Answer::value("a"));
 
     testbed.stop_all().await;
