@@ -271,7 +271,8 @@ fn a_log_with_any_bit_flipped_is_a_prefix_or_refused() {
         for bit in [0, 7] {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1 << bit;
-            // Damage before the last record is refused, in it looks like a torn write, and after it loses nothing.
+            // Damage before the last record is refused. Damage in that record looks like a torn
+            // write, and damage after it loses nothing.
             let expected = match at {
                 _ if at < last => None,
                 _ if at < end => Some(states.len() - 2),
