@@ -25,6 +25,7 @@ pub(crate) fn judge_keys<'a>(
         keys.entry(operation.key.as_deref()).or_default().push(operation);
     }
     keys.retain(|key, _| !key.is_some_and(is_recovery_key));
+
     let mut all = CheckResult { partitions: keys.len(), ..CheckResult::default() };
     let mut examined = Vec::new();
     for (key, operations) in keys {
@@ -38,6 +39,8 @@ pub(crate) fn judge_keys<'a>(
         });
         examined.push((key, of_key));
     }
+
+    // A key without a violation has `None`, and so comes before all others.
     examined.sort_by_key(|(_, of_key)| {
         of_key.summaries.iter().map(|(_, summary)| summary.evidence.seen_wrong()).min()
     });
@@ -54,6 +57,7 @@ pub(crate) fn judge_keys<'a>(
             all.message = of_key.message;
             all.message.extend(key.map(|key| format!(" (key {})", truncated(key.to_owned()))));
         }
+
         all.valid += of_key.valid;
         for mut violation in of_key.violations {
             violation.key = key.map(str::to_owned);
@@ -67,6 +71,7 @@ pub(crate) fn judge_keys<'a>(
             summaries.push((operations, summary));
         }
     }
+
     Ok(Examination { result: all, summaries })
 }
 

@@ -475,12 +475,14 @@ pub(crate) mod tests {
             let workload = by_name(workload).expect("it is listed");
             workload.judge(history, &options()).expect("its operations")
         };
+
         let judgement = judge(whole);
         let examination =
             by_name(workload).expect("it is listed").judge_with_evidence(whole, &options());
         let examination = examination.expect("its operations");
         let is_by_rules = by_name(workload)
             .is_some_and(|listed| listed.judge_transactions(whole, &options()).is_none());
+
         for violation in &judgement.violations {
             if is_by_rules && crate::Rule::from_code(violation.by).is_some() {
                 let summary = examination.summary(&violation.operations, &violation.sentences);
@@ -492,6 +494,7 @@ pub(crate) mod tests {
             assert_eq!(again.ruling, Verdict::Invalid);
             assert_eq!(again.violations[0].sentences, violation.sentences, "judged alone");
         }
+
         let verdict = match judgement.ruling {
             Verdict::Valid => "valid",
             Verdict::Invalid => "invalid",
@@ -518,12 +521,14 @@ pub(crate) mod tests {
             ("g-set", Line::Fail("add", "7"), "add 7"),
             ("broadcast", Line::Ok("broadcast", "\"x\"", "\"x\""), "broadcast \"x\""),
             ("pn-counter", Line::Ok("read", "null", "-4"), "read → -4"),
+            // A negative amount is invalid here, so only the function is named.
             ("g-counter", Line::Ok("add", "-4", "-4"), "add"),
         ] {
             let history = history(workload, &[line]);
             let described = by_name(workload).expect("listed").describe(&history.operations[0]);
             assert_eq!(described, said, "{workload}");
         }
+
         let long = Value::String("ä".repeat(100));
         assert_eq!(super::shortened(&long).chars().count(), 61);
     }

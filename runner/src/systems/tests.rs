@@ -148,6 +148,7 @@ fn both_versions_of_compose_give_the_same_project() {
     let old = Machine::new(FILE).with("config", RECORDED[0]).with("legacy", "1.29.2");
     let [old, new] =
         [old, Machine::new(FILE).with("config", RECORDED[1])].map(|machine| machine.system(""));
+
     for (system, built) in [(old, "shop_tools"), (new, "shop-tools")] {
         let project = project(system);
         assert_eq!((system.name(), port(system)), ("shop", 7001));
@@ -157,6 +158,7 @@ fn both_versions_of_compose_give_the_same_project() {
             (&*project.services["tools"].image, project.services["tools"].replicas),
             (built, 2)
         );
+
         assert_eq!(project.services["sidecar"].shares_network_of.as_deref(), Some("store2"));
         assert!(project.services["migrate"].is_one_shot && !project.services.contains_key("debug"));
         assert_eq!(Vec::from_iter(project.networks.keys()), ["back", "default"]);
@@ -165,14 +167,17 @@ fn both_versions_of_compose_give_the_same_project() {
             ["data2", "data10"].map(|key| project.volumes[key].has_fixed_name),
             [true, false]
         );
+
         let line = project.line_of(&["services", "store10", "networks", "absent"]).unwrap();
         assert!(line.ends_with("compose.yaml:18"), "{line}");
         assert_eq!(project.compose.file_version.as_deref(), Some("3.8"));
         assert!(!format!("{project:?}").contains("s3cret"));
     }
+
     for name in ["store2", "store10", "join"] {
         assert_eq!(project(old).services[name], project(new).services[name]);
     }
+
     let last = &project(old).services["store10"];
     assert_eq!(last.networks["back"].address, "10.5.0.3".parse().ok());
     let mounts =
@@ -187,12 +192,14 @@ fn what_cannot_work_is_refused_with_a_remedy() {
     let file = "services: {a: {image: a}}\n";
     let info = |more: &str| format!(r#"{{"ServerVersion": "28.0", {more}}}"#);
     for (name, text, wanted) in [
+        // The engine cannot be used.
         ("endpoint", "ssh://me:s3cret@far", "the Docker engine is remote (ssh)"),
         ("info", r#"{"ServerErrors": ["Cannot connect"]}"#, "no Docker engine answers\nCannot"),
         ("info", r#"{"ServerErrors": ["permission denied"]}"#, "you may not use the Docker engine"),
         ("info", &info(r#""SecurityOptions": ["name=rootless"]"#), "is rootless"),
         ("info", &info(r#""OperatingSystem": "Docker Desktop""#), "Docker Desktop runs"),
         ("info", &info(r#""KernelVersion": "0.1""#), "on another kernel (0.1)"),
+        // The project cannot be run.
         ("missing", "", "the image `a` of service `a` is missing"),
         (
             "compose.yaml",
@@ -236,6 +243,7 @@ fn a_pull_policy_decides_whether_an_image_is_fetched() {
             is_pulled
         );
     }
+
     assert_has(&machine("build").refusal(""), "build` failed, so the run would test an old image");
     assert_has(
         &machine("never").with("missing", "").with("registry", "").refusal(""),
@@ -264,8 +272,11 @@ fn the_override_file_is_added_unless_other_files_are_named() {
 fn nodes_are_guessed_only_if_one_choice_stands_out() {
     let machine = |services: &str| Machine::new(&format!("{OWN_CLIENT}services: {{{services}}}"));
     for (services, nodes) in [
+        // Only one image has several containers.
         ("a: {image: a, scale: 2}, b: {image: b}", "a-1 a-2"),
+        // Services that are built from the same folder share an image.
         ("a: {build: .}, b: {build: .}, c: {build: c}", "a b"),
+        // `c` only sleeps.
         (
             "a: {image: a}, b: {image: a, depends_on: {a: {}}}, c: {image: a, command: sleep 1d}",
             "a b",
@@ -273,6 +284,7 @@ fn nodes_are_guessed_only_if_one_choice_stands_out() {
     ] {
         assert_eq!(project(machine(services).system("")).record.nodes.join(" "), nodes);
     }
+
     let two = machine("a: {image: a}, b: {image: a}, c: {image: c, scale: 10}");
     assert_has(&two.refusal(""), "the nodes\na,b: a\nc: c\n");
     assert_has(&two.refusal("nodes=c"), "1 to 9 nodes, not 10");
@@ -287,13 +299,19 @@ fn a_driver_or_a_proxy_in_the_image_of_the_servers_is_no_node() {
     };
     let after = "depends_on: {a: {}, b: {}}";
     for (other, nodes, jobs) in [
+        // It waits for the cluster and runs another subcommand, so it is a job.
         (format!("c: {{command: kv join a b, {after}}}"), "a b", "c"),
+        // A name or a command marks a driver or a proxy.
         (format!("c: {{command: sh -c 'exec kv workload', {after}}}"), "a b", ""),
         ("load-2: {command: kv serve, scale: 2}".to_owned(), "a b", ""),
         ("c: {command: haproxy -f /conf}".to_owned(), "a b", ""),
+        // The rest are servers. This one has the subcommand of the others.
         (format!("c: {{command: kv serve 3 --join a, {after}}}"), "a b c", ""),
+        // It exposes a port.
         (format!("c: {{command: kv follow, expose: [1], {after}}}"), "a b c", ""),
+        // It waits for one server, and not for a cluster.
         ("c: {command: kv follow, depends_on: {a: {}}}".to_owned(), "a b c", ""),
+        // Another service runs the same subcommand.
         (format!("c: {{command: kv follow, {after}}}, d: {{command: kv follow}}"), "a b c d", ""),
     ] {
         let project = project(machine(&other).system(""));
@@ -311,6 +329,7 @@ fn a_cluster_with_its_store_and_its_proxy_is_three_kinds() {
              wait: {{command: sh -c 'until db ping; do sleep 1; done'}}}}"
         ))
     };
+
     let kinds = |keys: &str, words: &str| {
         let system = machine(keys).system(words);
         let describe = |profile: &KindProfile| {
@@ -322,6 +341,7 @@ fn a_cluster_with_its_store_and_its_proxy_is_three_kinds() {
         };
         Vec::from_iter(system.profile().nodes.kinds.iter().map(describe)).join("; ")
     };
+
     assert_eq!(
         kinds("ports: {client: 1}", ""),
         "db: db1 db2 db3 Some(1) 1; etcd: etcd1 etcd2 None 0; front: front None 0"
@@ -335,6 +355,7 @@ fn a_cluster_with_its_store_and_its_proxy_is_three_kinds() {
         "db: db2 Some(1) 0; store: etcd2 None 0"
     );
     assert_eq!(kinds("ports: {client: 1}", "nodes=db1,etcd1"), "", "named nodes are one kind");
+
     assert_has(&machine("kind: {store: {}}").refusal(""), "list its `services`");
     assert_has(&machine("kind: {etcd: {start: x}}").refusal(""), "`start` does not apply");
     assert_has(&machine("kind: {etcd: {}}").refusal("nodes=etcd1"), "named twice");
@@ -364,6 +385,7 @@ fn a_system_file_names_the_compose_file_and_runs_commands_in_its_containers() {
     let system = machine.open("system.toml", "level=2").unwrap();
     assert_eq!(port(system), 9);
     project(system).set_id(project(system).nodes[&NodeId(1)].clone(), "f00d".to_owned());
+
     let setup = format!(
         "{:?}",
         system.lifecycle().unwrap().setup([].into(), "/data".as_ref(), None).unwrap()
@@ -381,10 +403,15 @@ fn where_the_data_lies_decides_about_faults_and_consent() {
             "volumes: {own: {}, theirs: {external: true}, ram: {driver_opts: {type: tmpfs}}}";
         Machine::new(&format!("{keys}\n{volumes}\nservices: {{a: {{image: a, {mount}}}}}"))
     };
+
     for (mount, abilities) in [
+        // The columns say whether kills and disk faults are possible. Both are, with a volume for each node.
         ("volumes: ['own:/data', '/:/host:ro', '/dev/null:/a.conf'], tmpfs: /run", [true, true]),
+        // Data in the container itself outlives a kill, but lies in no volume.
         ("volumes: []", [true, false]),
+        // The replicas share the volume.
         ("volumes: ['own:/data'], scale: 2", [true, false]),
+        // Data in memory would be lost in a kill.
         ("tmpfs: /data", [false, false]),
         ("volumes: ['ram:/data']", [false, false]),
     ] {
@@ -394,11 +421,13 @@ fn where_the_data_lies_decides_about_faults_and_consent() {
             abilities
         );
     }
+
     assert_has(&machine("volumes_from: ['container:mine:rw']").refusal(""), "`container:mine:rw`");
     let configured = machine("volumes: ['/dev/null:/a.conf']").system("");
     assert_has(&configured.check_prerequisites().unwrap().warning.unwrap(), "can change /dev/null");
     let sanitized = machine("environment: {GORACE: log_path=/race}").system("");
     assert_has(&sanitized.check_prerequisites().unwrap().warning.unwrap(), "from `GORACE`");
+
     for (mount, place) in
         [("/absent:/data", "the folder /absent"), ("theirs:/data", "volume `theirs`")]
     {
@@ -418,21 +447,25 @@ fn no_service_can_change_anything_of_the_user_unless_asked() {
         let volumes = "{e: {external: true}, bound: {driver_opts: {o: bind, device: /}}}";
         Machine::new(&format!("{OWN_CLIENT}volumes: {volumes}\nservices: {services}"))
     };
+
     let mounts = machine("", "volumes: ['/:/d', '/etc/passwd:/f', '/usr:/usr:ro']");
     let [guarded, asked] = ["nodes=a", "nodes=a keep_data=true"].map(|words| mounts.system(words));
     let protected = project(guarded).services["c"].protected.iter().map(|mount| mount.entry());
     assert_eq!(Vec::from_iter(protected), ["/:/d:ro", "/etc/passwd:/f:ro"]);
     assert_eq!(project(asked).services["c"].protected, []);
+
     let spelled = machine("", "volumes: ['/usr:/u/:z']").with("legacy", "1.29.2");
     let printed = fs::read_to_string(spelled.path("compose.yaml")).unwrap().replace("/u/", "/u");
     let spelled = spelled.with("config", &printed).system("nodes=a");
     assert_eq!(project(spelled).services["c"].protected[0].entry(), "/usr:/u/:ro,z");
+
     for (system, end) in
         [(guarded, ", so the run mounts that read-only"), (asked, "; the run does not undo")]
     {
         let warning = system.check_prerequisites().unwrap().warning.unwrap();
         assert_has(&warning, &format!("`c` can change /, `c` can change /etc/passwd{end}"));
     }
+
     let socket = mounts.path("socket");
     let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
     for (own, volume, place) in [
@@ -455,12 +488,14 @@ fn inline_files_and_hooks_are_read_or_refused_by_name() {
         Machine::new(&format!("{OWN_CLIENT}{sources}\nservices: {{a: {{image: a, {keys}}}}}"))
             .with("variables", "x-harness-variables: {PW: =s3cret, NONE: ''}")
     };
+
     let full = machine(
         "configs: [c], secrets: [f, {source: s, target: pw, mode: '0440', gid: '7'}, {source: s, mode: 256}], \
          environment: {A: 1, B: 1}, pre_start: [{environment: {B: 2}}], post_start: [{command: [x, s3cret]}]",
     );
     let project = project(full.system(""));
     let Provisions { files, pre_start, post_start, .. } = &project.services["a"].provisions;
+
     let describe = |InlineFile { target, content, mode, owner }: &InlineFile| {
         format!("{target} {} {mode:o} {owner:?}", String::from_utf8_lossy(content))
     };
@@ -474,6 +509,7 @@ fn inline_files_and_hooks_are_read_or_refused_by_name() {
     assert_eq!(post_start[0].words, ["x", "s3cret"]);
     assert_has(&fs::read_to_string(full.path("asked")).unwrap(), r#""PW":"${PW+=}${PW-}""#);
     assert!(!format!("{project:?}").contains("s3cret"));
+
     for (keys, wanted) in [
         (
             "secrets: [unset]",
@@ -499,13 +535,16 @@ fn a_plan_records_the_images_and_notices_a_new_one() {
         }
         plan => plan.unwrap(),
     };
+
     let text = serde_json::to_string(&plan).unwrap();
     assert_has(&text, r#""engine":"28.0","compose":"2.40.0""#);
     assert_has(&text, r#""store:1":{"id":"sha256:1","digest":"store@sha256:2"}"#);
     assert!(!text.contains("s3cret"));
     assert_eq!(plan.names_note().unwrap(), "n1 is store2, n2 is store10");
+
     plan.check().unwrap();
     assert_eq!(plan.warning, None);
+
     plan.subject.system =
         Some(SharedSystem::Static(machine.with("image", r#"{"Id": "sha256:3"}"#).system("")));
     plan.check().unwrap();

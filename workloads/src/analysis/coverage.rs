@@ -248,6 +248,7 @@ mod tests {
             operation("cas", "a", 8, 9, "info"),
             operation("write", "a", 8, 9, "mismatch"),
         ];
+        // A cas that was refused or has an unknown outcome does not count, and neither does a write.
         let expected = CasCounts { swapped: 1, mismatched: 2, success_rate: 0.3333 };
         assert_eq!(cas(&operations), Some(expected));
         assert_eq!(cas(&operations[5..]), None);

@@ -52,6 +52,7 @@ fn with_final_reads(history: &History) -> Option<History> {
     if history.order == Order::Time || operations.iter().any(is_marked) {
         return None;
     }
+
     let changes = operations.iter().filter(|operation| operation.f != "read");
     let last_change_end =
         changes.filter_map(answer_and_end).map(|(_, end)| end).max().unwrap_or_default();
@@ -62,6 +63,7 @@ fn with_final_reads(history: &History) -> Option<History> {
     if last_read_start <= last_change_end {
         return None;
     }
+
     let mut history = history.clone();
     for read in history.operations.iter_mut().filter(|operation| operation.f == "read") {
         let follows_changes = read.start > last_change_end;

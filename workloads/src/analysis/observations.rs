@@ -98,6 +98,7 @@ pub fn unsuccessful_functions(history: &History) -> Vec<UnsuccessfulFunction> {
             }
         }
     }
+
     let never = functions.into_iter().filter_map(|(f, failures)| Some((f, failures?)));
     never
         .map(|(f, Failures { invoked, errors })| {
@@ -142,18 +143,22 @@ mod tests {
         ] {
             assert_eq!(observed(&[Info("write", "1"), Ok(f, input, answer)]), "something", "{f}");
         }
+
         for f in Properties::DEFAULT.blind_writes {
             let said = format!(
                 "only {f} succeeded, and no operation that observes anything, so nothing was shown"
             );
             assert_eq!(observed(&[Ok(f, "1", "1"), Info("read", "null")]), said);
         }
+
         for (f, input) in [("txn", r#"[["r","x",null]]"#), ("contains", "1")] {
             assert!(observed(&[Ok(f, input, "null")]).starts_with("only "), "{f} has no result");
         }
+
         let nothing = [Ok("enqueue", "1", "1"), Ok("dequeue", "null", "null")];
         assert!(why_nothing_observed(&history("unordered-queue", &nothing)).is_some());
         assert!(why_nothing_observed(&history("queue", &nothing)).is_none());
+
         let append = r#"[["append","x",1]]"#;
         assert!(observed(&[Ok("txn", append, append)]).starts_with("only txn succeeded"));
         let failed = [Info("write", "1"), Fail("read", "null")];
@@ -184,6 +189,7 @@ mod tests {
                 Fail("cas", "[1,2]"),
             ],
         );
+
         let errors = [Some(":timeout"), Some(":timeout"), Some(":refused"), Some(":x"), None, None];
         for (operation, text) in history.operations.iter_mut().zip(errors) {
             match &mut operation.outcome {
@@ -193,6 +199,7 @@ mod tests {
                 Outcome::Ok { .. } => {}
             }
         }
+
         let said: Vec<String> =
             unsuccessful_functions(&history).iter().map(ToString::to_string).collect();
         assert_eq!(

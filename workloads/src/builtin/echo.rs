@@ -91,6 +91,7 @@ impl Workload for Echo {
         let mut right = 0;
         let mut wrong = 0;
         let mut first = None;
+
         for operation in &history.operations {
             if operation.f != "echo" {
                 return Err(DecodeError::new(operation, unknown_function(operation, FUNCTIONS)));
@@ -100,6 +101,7 @@ impl Workload for Echo {
                 right += 1;
                 continue;
             }
+
             wrong += 1;
             let caller = process_and_node(operation);
             let sent = shortened(&operation.input);
@@ -110,6 +112,7 @@ impl Workload for Echo {
                     .with_culprit(operation, format!("the request was {sent}")),
             );
         }
+
         let found = match first {
             Some(finding) => WorkloadVerdict::Invalid(vec![PromiseViolation {
                 message: format!(

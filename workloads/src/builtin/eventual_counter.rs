@@ -178,6 +178,7 @@ impl Workload for EventualCounter {
         let mut impossible = ImpossibleAnswers::default();
         let mut final_reads = Vec::new();
         let mut final_read_nodes = FinalReadNodes::default();
+
         for operation in &history.operations {
             match self.step(operation)? {
                 CounterOperation::Add(amount) if failed(operation) => {
@@ -197,6 +198,7 @@ impl Workload for EventualCounter {
                 }
             }
         }
+
         let found =
             verdict(initial, &adds, &failures, &final_reads, &final_read_nodes, options.stop);
         Ok(impossible.and(found).into())
@@ -231,6 +233,7 @@ fn verdict(
             "no final read was answered, so the sum is not known".to_owned(),
         );
     }
+
     let reads = pluralized(final_reads.len(), "final read");
     let mut wrong = 0;
     let mut first_violation = None;
@@ -251,12 +254,14 @@ fn verdict(
                 Ok(possible) => cached = Some(CachedSums { certain, open, possible }),
             }
         }
+
         let Some(CachedSums { possible, .. }) = &cached else { continue };
         if !possible.has(sum) {
             wrong += 1;
             first_violation.get_or_insert_with(|| wrong_sum(read, sum, possible, adds, failures));
         }
     }
+
     if let Some(finding) = first_violation {
         let message = format!("{wrong} of {reads} shows a wrong sum");
         return WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }]);
@@ -266,6 +271,7 @@ fn verdict(
             "the sum on {silent} is unknown: no final read was answered there"
         ));
     }
+
     let Some(CachedSums { possible, .. }) = cached else {
         return WorkloadVerdict::Unknown("no sum is known".to_owned());
     };
@@ -435,6 +441,8 @@ mod tests {
                 Ok("read", "\"final\"", last),
             ]
         };
+
+        // The acknowledged adds make -2. Each of the unknown 4 and 10 may or may not count.
         for right in ["-2", "2", "8", "12"] {
             let judged = judge("pn-counter", &adds(right));
             let said = format!("valid: {right} in 1 final read; expected -2 or 2 or 8 or 12 []");
@@ -446,12 +454,15 @@ mod tests {
                         The final read of c6 on n1 shows";
             assert!(judged.starts_with(said), "{judged}");
         }
+
         let unread = "unknown: no final read was answered, so the sum is not known []";
         assert_eq!(judge("pn-counter", &adds("0")[..6]), unread);
+
         let mut more = adds("2").to_vec();
         more.push(Ok("add", "1", "1"));
         let judged = judge("pn-counter", &more);
         assert!(judged.starts_with("valid: 2 in 1"), "what comes later is not shown: {judged}");
+
         more.push(On("n2", "read", "\"final\""));
         let said = "unknown: the sum on n2 is unknown: no final read was answered there []";
         assert_eq!(judge("pn-counter", &more), said);
@@ -470,6 +481,7 @@ mod tests {
                     The final read of c3 on n1 shows 2; expected 1. \
                     [2] read → 1.5 (c1 → n1) is not a whole number.";
         assert_eq!(judge("g-counter", &lines), said);
+
         let whole = [
             Ok("read", "null", "null"),
             Ok("add", "2", r#"{"type":"add_ok"}"#),
@@ -498,10 +510,13 @@ mod tests {
             let lines = if add.4 <= read.4 { [add, read] } else { [read, add] };
             judge_at("g-counter", &lines).split(':').next().map(str::to_owned)
         };
+        // Different processes are concurrent if one ends when the other begins.
         for sum in ["0", "3"] {
             assert_eq!(judged((2, 0, 5), (1, 5, 6), sum).as_deref(), Some("valid"));
             assert_eq!(judged((2, 5, 6), (1, 0, 5), sum).as_deref(), Some("valid"));
         }
+
+        // The operations of one process stay in order.
         assert_eq!(judged((1, 0, 5), (1, 5, 6), "0").as_deref(), Some("invalid"));
         assert_eq!(judged((1, 5, 6), (1, 0, 5), "3").as_deref(), Some("invalid"));
     }
@@ -538,6 +553,7 @@ mod tests {
             let drawn: std::collections::BTreeSet<i64> =
                 (0..500).filter_map(|_| generator.next(&caller).value.as_i64()).collect();
             assert_eq!(drawn, (smallest..=4).collect());
+
             let caller = Caller { worker: 1, reads_only: true };
             assert!((0..50).all(|_| generator.next(&caller).f == "read"));
         }

@@ -109,6 +109,7 @@ impl Workload for OrderedBroadcast {
                 })
             })
         })?;
+
         let result = &mut examination.result;
         if result.ruling == Verdict::Valid {
             if delivered == 0 {
@@ -183,6 +184,7 @@ fn violations(
             of_set.retain(|other| !is_loss(other));
         }
     }
+
     found.append(&mut of_set);
     found
 }
@@ -241,6 +243,7 @@ fn verdict_of_ordered_topic(
     let finals_show_all = delivered == 0 || (has_final && !has_lagging_final);
     let is_acknowledged =
         |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
+
     match set_verdict {
         WorkloadVerdict::Valid(_) if has_lagging_final => WorkloadVerdict::Unknown(
             "the final reads differ in a message that may have arrived between them".to_owned(),
@@ -271,6 +274,7 @@ fn repetition(
     for message in sent.chain(initial_items(initial).ok()?) {
         *copies.entry(message).or_default() += 1;
     }
+
     let position = messages.iter().position(|message| {
         let Some(datum) = Datum::from_json(message) else { return false };
         let Some(left) = copies.get_mut(&datum) else { return false };

@@ -103,6 +103,7 @@ impl Workload for UniqueIds {
         let mut again = 0;
         let mut first = None;
         let mut impossible = ImpossibleAnswers::default();
+
         for operation in &history.operations {
             if operation.f != "generate" {
                 return Err(DecodeError::new(operation, unknown_function(operation, FUNCTIONS)));
@@ -113,6 +114,7 @@ impl Workload for UniqueIds {
                 impossible.record(operation, "is not an id");
                 continue;
             }
+
             let Some(before) = given.insert(value_text(id), operation) else { continue };
             again += 1;
             first.get_or_insert_with(|| {
@@ -124,6 +126,7 @@ impl Workload for UniqueIds {
                 PromiseViolation::new(Rule::DuplicateId, &[before, operation], sentence, evidence)
             });
         }
+
         let found = match first {
             Some(finding) => {
                 let message = pluralized(again, "duplicate id");
@@ -158,12 +161,15 @@ mod tests {
             Ok("generate", "null", "[1,2]"),
         ];
         assert_eq!(judge("unique-ids", &right), "valid: 3 ids, all unique []");
+
         let mut wrong = right.to_vec();
         wrong.push(Ok("generate", "null", "\"1\""));
         wrong.push(Ok("generate", "null", "[1, 2]"));
         let said = "invalid: 2 duplicate ids [2, 10] c1 on n1 received the id \"1\", \
                     and so did c5 on n1.";
         assert_eq!(judge("unique-ids", &wrong), said);
+
+        // Ids beyond 64 bits keep all their digits.
         let large = [
             Ok("generate", "null", "[18446744073709551616]"),
             Ok("generate", "null", "[18446744073709551617]"),
@@ -173,7 +179,10 @@ mod tests {
         let said =
             "invalid: 1 duplicate id [0, 2] c0 on n1 received the id [18446744073709551616],";
         assert!(judged.starts_with(said), "{judged}");
+
         assert!(read("unique-ids", &[Ok("write", "1", "1")]).is_err());
+
+        // Of a whole reply, only the field `id` counts.
         let whole = [
             Ok("generate", "null", r#"{"type":"generate_ok","id":7,"in_reply_to":1}"#),
             Ok("generate", "null", r#"{"type":"generate_ok","id":7,"in_reply_to":2}"#),

@@ -326,6 +326,7 @@ mod tests {
         };
         assert_eq!(wrong_answer(&error(WRONG_ANSWER, "a value")), Some("a value"));
         assert_eq!(wrong_answer(&error(WRONG_ANSWER, &"é".repeat(900))).unwrap().len(), 400);
+        // Another code, and a wrong answer without a description.
         for (code, message) in [("timeout", "a value"), (WRONG_ANSWER, "")] {
             assert_eq!(error(code, message), code);
             assert_eq!(wrong_answer(code), None);
@@ -343,11 +344,13 @@ mod tests {
     #[test]
     fn the_history_keeps_the_message_in_which_a_server_blames_itself() {
         for (code, message, expected) in [
+            // The message is kept only if it reports corruption, or an internal error of PostgreSQL.
             ("server-error", "XX001: missing chunk", "server-error: XX001: missing chunk"),
             ("server-error", "XX000: no tuple", "server-error: XX000: no tuple"),
             ("server-error", "53100: disk full", "server-error"),
             ("status-500", "bad page (SQLSTATE XX002)", "status-500: bad page (SQLSTATE XX002)"),
             ("status-DATA_LOSS", "bad checksum", "status-DATA_LOSS: bad checksum"),
+            // The code already holds the message.
             ("XX001: bad page 5", "XX001: bad page 5", "XX001: bad page 5"),
             ("status-INTERNAL", "no leader", "status-INTERNAL"),
         ] {

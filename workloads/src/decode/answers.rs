@@ -82,6 +82,7 @@ fn an_impossible_answer_hides_no_other_violation() {
     ] {
         assert!(judged.contains(sentence), "{judged}");
     }
+
     let judged = judge("register", &lines[..3]);
     assert_eq!(judged.matches("cannot follow").count(), 0, "{judged}");
 }

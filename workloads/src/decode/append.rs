@@ -88,6 +88,7 @@ fn reads(answer: &Value, op: &[Micro<Datum>]) -> Result<Reads<Datum>, String> {
     if answers.len() != op.len() {
         return Err(format!("answers {} micro-operations, not {}", answers.len(), op.len()));
     }
+
     let mut reads = Vec::new();
     for (number, (answered, asked)) in (1..).zip(answers.iter().zip(op)) {
         let lacks_result = answered.get(2).is_none();
@@ -97,6 +98,7 @@ fn reads(answer: &Value, op: &[Micro<Datum>]) -> Result<Reads<Datum>, String> {
                 shortened(answered)
             ));
         }
+
         if let Micro::Read(_) = asked {
             // Some systems answer null for a list that was never appended to.
             let list = elements(&answered[2]);

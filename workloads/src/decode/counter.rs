@@ -79,6 +79,7 @@ pub(crate) fn sum(answer: &Value) -> Result<i128, &'static str> {
         }
         _ => return Err("is not a number"),
     };
+
     let whole = number.as_i64().map(i128::from).or(number.as_u64().map(i128::from));
     match (whole, number.as_f64()) {
         (Some(sum), _) => Ok(sum),

@@ -104,11 +104,13 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
             label: &|index| label(self.history, index),
             certify: options.certify,
         };
+
         let problems = ConversionProblems::default();
         let mut judgement = run(&options, &problems);
         if let Some(error) = problems.refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
             return Err(error);
         }
+
         let wrong = problems.wrong.into_inner().unwrap_or_else(PoisonError::into_inner);
         if !wrong.is_empty() {
             judgement.include(wrong);
@@ -135,6 +137,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                 if self.history.null_reads_are_unknown && is_null_read(operation) {
                     continue;
                 }
+
                 let mut call = match call(self.decode, operation) {
                     Ok(Decoded::Call(call)) => call,
                     Ok(Decoded::DidNotHappen) => continue,
@@ -155,6 +158,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                         return Vec::new();
                     }
                 };
+
                 if let Some(spans) = spans {
                     let (start, end) = spans[*place as usize];
                     call.start = start;
@@ -231,6 +235,7 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
     let mut cache: Vec<Option<CachedKey>> = vec![None; slots];
     // The index in `parts` of the group for keyless operations.
     let mut keyless_part: Option<usize> = None;
+
     for (place, operation) in (0_u32..).zip(&history.operations) {
         let mut find_or_add_part = || {
             let key = decode.key(operation);
@@ -255,6 +260,7 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
         } else {
             *keyless_part.get_or_insert_with(find_or_add_part)
         };
+
         let part = &mut parts[part_index];
         part.calls.push(place);
         part.size += match operation.outcome {

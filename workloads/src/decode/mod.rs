@@ -271,6 +271,7 @@ pub(crate) fn call<D: Decode>(
     let Process::Client(process) = operation.process else {
         return Err(refuse("the nemesis performs no operations".to_owned()));
     };
+
     let index = operation.index;
     let start = operation.start;
     let answer = match (decode.response(operation, &op).map_err(refuse)?, operation.end) {

@@ -82,6 +82,7 @@ impl QueueDecoder {
         if judgement.violations.is_empty() {
             return Ok(judgement);
         }
+
         let drains = overlapping_drains(&history.operations);
         let is_certain = |violation: &checker::Violation| {
             !violation.operations.iter().any(|operation| drains.contains(operation))
@@ -89,6 +90,7 @@ impl QueueDecoder {
         if judgement.violations.iter().all(is_certain) {
             return Ok(judgement);
         }
+
         let mut apart = super::judge(&Self, initial, &split_drains(history, &drains), options)?;
         if apart.ruling == Verdict::Invalid {
             for violation in &mut apart.violations {
@@ -97,6 +99,7 @@ impl QueueDecoder {
             }
             return Ok(apart);
         }
+
         // Split drains may explain the violations with an overlapping drain, so their keys are undecided.
         let (certain, doubtful) =
             judgement.violations.into_iter().partition::<Vec<_>, _>(is_certain);
@@ -145,11 +148,13 @@ fn split_drains(history: &History, drains: &HashSet<u64>) -> History {
         Process::Nemesis => None,
     });
     let mut process = clients.max().unwrap_or(0);
+
     for operation in &history.operations {
         if !drains.contains(&operation.index) {
             apart.operations.push(operation.clone());
             continue;
         }
+
         let items = answer(operation).and_then(Value::as_array).into_iter().flatten();
         for item in items.chain([&Value::Null]) {
             process += 1;
@@ -189,6 +194,7 @@ impl UnorderedQueueDecoder {
             /// When the last successful enqueue or dequeue ended.
             ended: Option<u64>,
         }
+
         let mut keys: HashMap<Option<&Name>, Latest> = HashMap::new();
         for operation in operations {
             let is_drain = operation.f.as_str() == "drain";
@@ -202,6 +208,7 @@ impl UnorderedQueueDecoder {
                 Outcome::Ok { .. } => true,
                 Outcome::Info { .. } => false,
             };
+
             let latest = keys.entry(operation.key.as_ref()).or_default();
             if operation.start >= latest.start {
                 latest.start = operation.start;
@@ -211,6 +218,7 @@ impl UnorderedQueueDecoder {
                 latest.ended = latest.ended.max(operation.end);
             }
         }
+
         let shows_losses = |latest: &Latest| latest.ended.is_none_or(|ended| ended < latest.start);
         let last_drains = keys.into_values().filter(shows_losses).filter_map(|latest| latest.drain);
         Self { last_drains: last_drains.collect() }

@@ -177,6 +177,7 @@ fn a_key_may_begin_with_a_value_of_its_own() {
         let judged = by_name(workload).expect("it is listed").judge(&history, &options());
         judged.map(|judgement| judgement.ruling).map_err(|error| error.to_string())
     };
+
     for (workload, value) in [
         ("kv", "7"),
         ("register", "7"),
@@ -184,11 +185,13 @@ fn a_key_may_begin_with_a_value_of_its_own() {
         ("porcupine-kv", "\"x\""),
         ("set", "[7]"),
     ] {
+        // The read is of key a, so only an initial value of that key explains it.
         for (key, verdict) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {
             let values = format!("{{\"{key}\":{value}}}");
             assert_eq!(judged(workload, "read", value, &values), Ok(verdict), "{workload}");
         }
     }
+
     let error = judged("lock", "acquire", "null", r#"{"a":7}"#).expect_err("a lock begins free");
     assert!(error.contains("does not support per-key initial values"), "{error}");
 }

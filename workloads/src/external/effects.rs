@@ -39,6 +39,7 @@ impl ModelEffects {
         let by_index: HashMap<u64, &Operation> =
             operations.iter().map(|operation| (operation.index, operation)).collect();
         let mut states = HashMap::new();
+
         for index in orders.iter().flat_map(|order| &order.operations) {
             let operation = *by_index.get(index)?;
             let key = operation.key.as_deref();
@@ -51,6 +52,7 @@ impl ModelEffects {
             }
             state.states = state.after(&call.op, call.answer.as_ref().map(|answer| &answer.ret))?;
         }
+
         // A function may wait if the model allows it no result in the last state of a key. The survey, which
         // explores only states near the initial one, may not have reached that state.
         for operation in operations {
@@ -98,24 +100,28 @@ pub(super) fn why_nothing_shown(decoder: &Decoder<'_>, must_change: bool) -> Opt
         if next.is_empty() {
             return None;
         }
+
         // A model may allow the same answer to a change and to its refusal.
         has_certain_change |= !next.iter().any(|state| start.states.contains(state));
         has_change |= has_effect(&start, &call)?;
         could_change |= start.can_change(&call.op, None)?;
         answered.push(call.op);
     }
+
     if could_change && !has_change {
         return Some("every change was refused, so nothing was shown");
     }
     if (could_change || must_change) && !has_certain_change {
         return Some("no answer shows that a key left its initial state, so nothing was shown");
     }
+
     let start = decoder.start();
     let others = other_states(decoder)?;
     if others.is_empty() {
         // A model without state can still forbid an answer.
         return None;
     }
+
     for op in &answered {
         let results = start.results(op)?;
         if op.input.is_read && results.len() > 1 {

@@ -253,11 +253,13 @@ impl Evaluator {
         if let Some(known) = tables.outcomes.get(&(state, input)) {
             return Some(Arc::clone(known));
         }
+
         let is_full = tables.bytes > self.limit_bytes;
         if is_full || self.is_stopped.load(Ordering::Relaxed) {
             self.halt.get_or_init(|| if is_full { Halt::Bytes } else { Halt::Stopped });
             return None;
         }
+
         let steps = tables.batch(state, input, position);
         let (request, count) = tables.request(&steps);
         for (step, outcomes) in steps.into_iter().zip(self.program.ask(&request, count)?) {
@@ -288,6 +290,7 @@ impl Evaluator {
             Verdict::Invalid => 1,
             Verdict::Unknown => return,
         };
+
         let steps = Vec::from_iter(tables.asked.iter().rev().step_by(stride).copied());
         let mut rest = &steps[..];
         while !rest.is_empty() {

@@ -31,10 +31,12 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
     if long.is_empty() {
         return;
     }
+
     let mut keys: HashMap<Option<&str>, Vec<&Operation>> = HashMap::new();
     for operation in &decoder.history.operations {
         keys.entry(operation.key.as_deref()).or_default().push(operation);
     }
+
     for violation in long {
         if (options.stop)() {
             break;
@@ -50,6 +52,7 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
             *violation = shorter;
         }
     }
+
     // This adds nothing, but sorts the changed violations and derives the message again.
     result.include(Vec::new());
 }
@@ -111,6 +114,7 @@ fn without_bystanders(
         let found = sweep(start, calls, u64::MAX, budget)?;
         (calls[found.stuck?].index == stuck.index).then_some(found)
     };
+
     let effects = sweep_if_still_stuck(&calls)?.has_effect;
     let mut bystanders = Vec::new();
     for (call, has_effect) in calls.iter().zip(effects) {
@@ -118,6 +122,7 @@ fn without_bystanders(
             bystanders.push(call.index);
         }
     }
+
     // Try to drop all bystanders at once, and halve each group that is needed.
     let mut groups = vec![&bystanders[..]];
     while let Some(group) = groups.pop() {
@@ -152,11 +157,13 @@ fn explain(
         label: &|index| label(history, index),
         certify: false,
     };
+
     excerpt.earlier += history.header.earlier_operations;
     let state = excerpt.initial.alternatives(&excerpt.initial.states);
     let part = Part { key, size: excerpt.calls.len(), calls: excerpt };
     let mut violation =
         linearizable_keys(vec![part], &|_, calls| calls, &options).violations.pop()?;
+
     // The file of the counterexample begins in this state, so it must not be clipped.
     if let Some(earlier) = &mut violation.earlier {
         earlier.state = state;

@@ -81,6 +81,7 @@ impl ModelProcess {
             drop(command);
             let _ = dropped.recv();
         })?;
+
         let mut child = spawned.recv().map_err(io::Error::other)??;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (stdin, stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
@@ -132,11 +133,13 @@ impl ModelProcess {
                     Err(_) => request,
                 };
             }
+
             let is_writing = !request.is_empty();
             let has_output = self.await_output(is_writing, deadline)?;
             if !has_output {
                 continue;
             }
+
             let count = self.stdout.read(&mut self.buffer).map_err(unreadable)?;
             let part = &self.buffer[..count];
             line.extend_from_slice(part);
@@ -165,10 +168,12 @@ impl ModelProcess {
         if is_writing {
             pipes.push(PollFd::new(self.stdin.as_fd(), PollFlags::POLLOUT));
         }
+
         match poll(&mut pipes, PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(unreadable(error.into())),
         }
+
         // The standard output is first in `pipes`. The standard error is second, while it is open.
         let is_ready = |place: usize| pipes[place].any() == Some(true);
         let has_output = is_ready(0);
@@ -176,6 +181,7 @@ impl ModelProcess {
         if has_errors {
             self.read_stderr();
         }
+
         if left.is_zero() && !has_output {
             return Err(format!(
                 "wrote no whole line within {} s (it must flush each line)",

@@ -39,6 +39,7 @@ impl Survey {
         let mut pending = VecDeque::from([(initial, 0)]);
         let mut seen = BTreeSet::from([initial]);
         let mut steps = 0;
+
         while steps < MAX_STEPS
             && let Some((state, depth)) = pending.pop_front()
         {
@@ -50,6 +51,7 @@ impl Survey {
                 let Some(outcomes) = evaluator.outcomes(state, input.id, position) else {
                     return survey;
                 };
+
                 for (_, next) in outcomes.iter() {
                     if seen.insert(*next) {
                         pending.push_back((*next, depth + 1));

@@ -77,6 +77,7 @@ pub(super) fn sweep(
     let end = |(place, call): (usize, &Call<Possible>)| Some((call.answer.as_ref()?.end, place));
     let mut returns = Vec::from_iter(calls.iter().enumerate().filter_map(end));
     returns.sort_unstable();
+
     let has_effect = vec![false; calls.len()];
     let mut sweeper = Sweeper {
         calls,
@@ -86,6 +87,7 @@ pub(super) fn sweep(
         frontier: vec![Configuration { state: start.clone(), placed: 0, satisfied: 0 }],
         found: Sweep { stuck: None, started: 0, has_effect, cuts: VecDeque::new() },
     };
+
     for (end, place) in returns.into_iter().take_while(|(end, _)| *end <= until) {
         sweeper.note_cut();
         sweeper.admit(end)?;
@@ -174,6 +176,7 @@ impl Sweeper<'_> {
             if !seen.insert((state.states.clone(), *placed, *satisfied, extends_complete_order)) {
                 continue;
             }
+
             let successors = self.successors(&mut configuration, &open)?;
             // Orders that only extend a complete one can be formed later, unless they give the call an effect.
             let is_satisfied = configuration.satisfied & call_bit != 0;
@@ -184,6 +187,7 @@ impl Sweeper<'_> {
                 complete.push(configuration);
             }
         }
+
         Some(complete)
     }
 
@@ -207,6 +211,7 @@ impl Sweeper<'_> {
                 moves.push((*bit, states));
             }
         }
+
         // The successors are built last, so that they inherit every satisfied call.
         let next = |(bit, states): (Slots, _)| Configuration {
             state: from.state.with_states(states),

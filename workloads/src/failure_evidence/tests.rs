@@ -39,6 +39,7 @@ fn a_lost_message_is_missed_when_it_is_passed_over() {
     let (empty, unknown, drain) =
         (dequeue("null"), Info("dequeue", "null"), Ok("drain", "null", "[]"));
     let abandon = |item| Ok("abandon", "null", item);
+
     for (workload, lines, expected, why) in [
         ("queue", &[one, empty, empty, drain][..], (0, 1), "the queue was empty"),
         ("queue", &[one, two, dequeue("2"), empty, drain], (0, 2), "a newer message came out"),
@@ -131,6 +132,7 @@ fn a_lost_commit_is_missed_by_the_first_read_after_its_last_sighting() {
     let lists =
         Ok("txn", r#"[["r","x","final"],["r","y","final"]]"#, r#"[["r","x",[]],["r","y",[]]]"#);
     let register = Ok("txn", r#"[["r","x","final"]]"#, r#"[["r","x",null]]"#);
+
     for (workload, lines, expected, why) in [
         ("append", &[append[0], without, without, lists][..], (0, 1), "it was never shown"),
         ("append", &[append[0], without, with, without, lists], (2, 3), "line 1 was only stale"),
@@ -178,6 +180,7 @@ fn the_window_of_a_rule_ends_with_the_first_answer_that_breaks_it() {
     ];
     let [one, two, three] = ["1", "2", "3"].map(|message| Info("broadcast", message));
     let topic = [one, two, three, read("[1,2]"), read("[2,1]"), read("[1,2,3]")];
+
     for (workload, lines, expected, why) in [
         ("bank", &[right, right, short, short, right][..], (1, 2), "line 1 had the right total"),
         ("lock", &lock, (2, 3), "both reads revive the token"),

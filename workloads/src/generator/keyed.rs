@@ -134,6 +134,7 @@ impl SharedState {
         const WRITE: usize = 1;
         const CAS: usize = 2;
         const DELETE: usize = 3;
+
         let weights = self.current_weights();
         let drawn = worker.draw.weighted(weights.into_iter());
         let key = self.keys.draw(&mut worker.draw);
@@ -144,6 +145,7 @@ impl SharedState {
         if reads_only {
             return read_of(self.key_for_reader(worker).unwrap_or(key));
         }
+
         let expected = if expects_old_value { old_value.or(known_value) } else { known_value };
         match (drawn, expected) {
             (WRITE, _) => {
@@ -230,6 +232,7 @@ impl Generator for KeyedGenerator {
         if let Some(resting) = &mut self.shared.resting {
             resting.complete(invocation, completion);
         }
+
         // What a worker knows about any other key would displace what it can use.
         if !self.shared.keys.is_active(&key) {
             return;
@@ -237,6 +240,7 @@ impl Generator for KeyedGenerator {
         if matches!(completion, Completion::Ok(_)) && invocation.f != "read" {
             self.shared.last_changed = Some(key.clone());
         }
+
         let Some(worker) = self.workers.get_mut(&caller.worker) else { return };
         match completion {
             Completion::Ok(answer) => worker.learn(key, value_after(invocation.f, answer)),
@@ -372,9 +376,11 @@ mod tests {
         let first = generator.next(&worker);
         assert_eq!(first.f, "read", "nothing was seen yet");
         generator.complete(&worker, &first, &Completion::Ok(json!(77)));
+
         let second = generator.next(&worker);
         assert_eq!((second.f, &second.key), ("cas", &first.key));
         assert_eq!(second.value, json!([77, 1]));
+
         let mismatch = Completion::Fail { error: MISMATCH.to_owned() };
         generator.complete(&worker, &second, &Completion::Ok(second.value.clone()));
         let (old, current): (Vec<Value>, _) = (0..40)
@@ -382,6 +388,7 @@ mod tests {
             .partition(|expected| *expected == 77);
         assert!((2..15).contains(&old.len()), "some expect a value that is gone: {}", old.len());
         assert!(current.iter().all(|expected| *expected == 1));
+
         generator.complete(&worker, &second, &mismatch);
         assert!(generator.workers[&1].known_value.is_some(), "the old value says nothing");
         let third = Invocation { value: json!([1, 2]), ..second };
@@ -432,9 +439,11 @@ mod tests {
         generator.exclude("read");
         let made = play(&mut generator, 4, 500);
         assert!(made.iter().all(|made| made.f != "delete"));
+
         let refused = made.into_iter().find(|made| made.f == "cas").expect("it is still asked");
         let error = "unsupported".to_owned();
         generator.complete(&caller(1), &refused, &Completion::Fail { error });
+
         let made = play(&mut generator, 5, 8_000);
         let count = |f| made.iter().filter(|made| made.f == f).count();
         assert_eq!((count("cas"), count("delete")), (0, 0));

@@ -208,6 +208,7 @@ mod tests {
             }
             used.len()
         };
+
         assert_eq!([used(Emphasis::Usual, 200), used(Emphasis::Contention, 200)], [8, 3]);
         assert!(used(Emphasis::Growth, 200) >= 50);
         assert!(used(Emphasis::Growth, 300_000) < 1000 + 2000);

@@ -93,6 +93,7 @@ impl Generator for MixGenerator {
         let random = self.streams.of(caller.worker);
         let key = self.keys.draw(random);
         self.keys.count_operation(&key);
+
         let drawn = &self.rows[random.weighted(self.rows.iter().map(|(_, weight, _)| *weight))];
         let read = self.rows.iter().find(|(f, ..)| caller.reads_only && *f == "read");
         let (f, _, argument) = *read.unwrap_or(drawn);
@@ -102,6 +103,7 @@ impl Generator for MixGenerator {
         {
             return step;
         }
+
         let latest = self.latest.entry(key.clone()).or_default();
         let value = match argument {
             Argument::None => Value::Null,

@@ -117,6 +117,7 @@ impl<G: Generator> Generator for Opening<G> {
         if lacks_function {
             self.exclude(invocation.f);
         }
+
         let is_change = matches!(completion, Completion::Ok(_))
             && !Properties::DEFAULT.reads.contains(&invocation.f);
         let is_error = match completion {
@@ -128,6 +129,7 @@ impl<G: Generator> Generator for Opening<G> {
         } else if is_error {
             self.failing.insert(caller.worker);
         }
+
         match &mut self.state {
             OpeningState::Playing { worker, answers } if *worker == caller.worker => {
                 self.is_step_open = false;
@@ -147,6 +149,7 @@ impl<G: Generator> Generator for Opening<G> {
             OpeningState::Waiting(changes_left) if is_change => *changes_left -= 1,
             _ => {}
         }
+
         self.usual.complete(caller, invocation, completion);
     }
 

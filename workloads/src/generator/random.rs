@@ -104,6 +104,7 @@ mod tests {
             seen[usize::try_from(draw.below(5)).expect("small")] += 1;
         }
         assert!(seen.iter().all(|&count| (800..1_200).contains(&count)), "{seen:?}");
+
         assert_eq!(draw.below(0), 0);
         assert_eq!(draw.below(1), 0);
         assert_eq!(draw.weighted([0, 0].into_iter()), 0);

@@ -41,6 +41,7 @@ impl Stock {
         if !matches!(completion, Completion::Ok(_)) {
             self.read.clear();
         }
+
         if invocation.f == "read" && matches!(completion, Completion::Ok(_)) {
             self.read.insert(key.to_owned());
         } else if invocation.f == self.add && !matches!(completion, Completion::Fail { .. }) {
@@ -99,6 +100,7 @@ mod tests {
     fn a_set_is_read_before_its_elements_are_removed() {
         let mut stock = super::Stock::new("add", "remove", true);
         let mut step = crate::Invocation::on_key("add", "k1", json!(7));
+        // After the add come a read and a remove. Then the set is empty.
         for expected in [Some("read"), Some("remove"), None] {
             stock.complete(&step, &Completion::Ok(json!(7)));
             let next = stock.next_step("k2");

@@ -98,6 +98,7 @@ fn random_history(seed: u64, initial: &Value, step: Transition, functions: &[&st
     let mut clients: [(usize, Option<Value>, Option<Value>); 4] =
         std::array::from_fn(|process| (process, None, None));
     let ticks_per_time = *random.one(&[1, 1, 4]);
+
     for tick in 0..30 + random.below(40) {
         let (process, open, result) = &mut clients[random.below(4)];
         let Some(event) = open else {
@@ -112,6 +113,7 @@ fn random_history(seed: u64, initial: &Value, step: Transition, functions: &[&st
             events.push(open.insert(event).clone());
             continue;
         };
+
         match result.take() {
             _ if random.percent(4) => {
                 event["type"] = json!("info");
@@ -133,9 +135,11 @@ fn random_history(seed: u64, initial: &Value, step: Transition, functions: &[&st
                 event["type"] = json!("ok");
             }
         }
+
         event["time"] = json!(tick / ticks_per_time);
         events.extend(open.take());
     }
+
     history(&header(), events)
 }
 
@@ -154,6 +158,7 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
         ("register", Value::Null, register, &["read", "write", "cas"]),
         ("queue", json!([]), queue, &["enqueue", "dequeue"]),
     ];
+
     for (name, initial, step, functions) in objects {
         let outside = model(&json!({"initial": initial, "reads": ["read"]}), step);
         let mut invalid = 0;
@@ -166,6 +171,7 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
                 judge(by_name(name).unwrap(), &history).ruling,
                 "{name} {seed}"
             );
+
             if let Some(violation) = result.violations.first() {
                 let again = judge(&outside, &counterexample(&history, &result));
                 assert_eq!(again.ruling, Verdict::Invalid, "{name} {seed}");
@@ -173,6 +179,7 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
                 excerpts += usize::from(violation.earlier.is_some());
             }
         }
+
         assert!((20..130).contains(&invalid) && excerpts > 0, "{name}: {invalid}, {excerpts}");
     }
 }
@@ -231,6 +238,7 @@ fn a_broken_model_decides_nothing() {
             outcomes
         })
     };
+
     let models: [(&dyn Fn() -> ExternalModel, _); 3] = [
         (&with_memory, "answers differently to the same step"),
         (
@@ -242,7 +250,9 @@ fn a_broken_model_decides_nothing() {
             "in place of a list of [result, state] pairs",
         ),
     ];
+
     for (model, why) in models {
+        // The last read is right with 9, and stale with 3.
         for last in [9, 3] {
             let result = judge(&model(), &history(&header(), writes_and_reads("k", 10, last)));
             assert_eq!((result.ruling, result.violations.len()), (Verdict::Unknown, 0), "{why}");
@@ -272,6 +282,7 @@ fn a_disagreement_with_one_client_accuses_neither_side() {
         let events = [writes_and_reads(key, 5, 3), writes_and_reads("k2", 5, 3)].concat();
         judge(&of_registers(register), &history(header, events))
     };
+
     let solo = result(&of_run, "solo-k1");
     assert_eq!((solo.ruling, solo.violations.len()), (Verdict::Unknown, 0));
     assert!(solo.message.contains("answered read → 3, but the model finds 4"), "{}", solo.message);
@@ -300,6 +311,7 @@ fn operations_are_drawn_from_the_first_line() {
         model(&json!({"initial": 0, "operations": operations, "reads": ["get", "list"]}), register);
     let settings = Settings { seed: 1, keys: 1, retire_operations: 1_000, retire_unknown: 1 };
     let mut generator = model.generator(&settings).unwrap();
+
     let mut latest = 0;
     for worker in 0..200 {
         let reads_only = worker % 2 == 1;
@@ -313,8 +325,11 @@ fn operations_are_drawn_from_the_first_line() {
             _ => assert_eq!(drawn.value, Value::Null),
         }
     }
+
     assert!(latest > 8);
     assert_eq!(Vec::from_iter(generator.final_reads().iter().map(|read| read.f)), ["get", "list"]);
+
+    // Not JSON, no initial state, an unknown field, and a read that is no operation.
     for line in [
         "hello",
         "{}",
@@ -348,6 +363,7 @@ fn a_coarse_clock_accuses_no_system_with_several_keys() {
                 events.push(event);
             }
         }
+
         events.sort_by_key(|event| event["process"].as_u64());
         assert_eq!(judge(&outside, &history(&header(), events)).ruling, Verdict::Valid, "{seed}");
     }
@@ -364,10 +380,14 @@ fn a_model_may_list_a_set_in_any_order() {
     let state = json!({"tags": [[3, 2.0], "b", "a"]});
     let model = model(&json!({"initial": state}), register);
     for (tags, verdict) in [
+        // A set may have any order, also within another set.
         ("#{:a :b [3.0 2]}", Verdict::Valid),
         ("#{:a :b #{2 3}}", Verdict::Valid),
+        // A list keeps its order.
         ("#{:a :b [2 3]}", Verdict::Invalid),
+        // An element is missing.
         ("#{:a [3 2]}", Verdict::Invalid),
+        // The tags are a list here, in another order.
         ("[:a :b [3 2]]", Verdict::Invalid),
     ] {
         let edn =
@@ -441,6 +461,7 @@ fn a_run_whose_state_may_never_have_changed_shows_nothing() {
         history.header.seed = Some("1".into());
         model.warnings(&history, &options()).err().unwrap_or_default()
     };
+
     let never: Transition = |state, f, _| match f {
         "take" => json!([[null, state]]),
         _ => json!([[state, state]]),
@@ -449,6 +470,7 @@ fn a_run_whose_state_may_never_have_changed_shows_nothing() {
         "take" => json!([[null, 1], [null, state]]),
         _ => json!([[state, state]]),
     };
+
     for step in [never, silently] {
         assert!(review(step, json!(["count"]), 0).contains("left its initial state"));
     }

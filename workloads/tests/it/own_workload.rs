@@ -105,6 +105,7 @@ fn judge(history: &History) -> CheckResult {
 fn a_violation_of_its_own_specification_is_found_and_explained() {
     assert!(workloads::by_name("maximum").is_none());
     assert_eq!(judge(&run(u64::max)).ruling, Verdict::Valid);
+
     let history = run(|_, offer| offer);
     let mut judged = judge(&history);
     assert_eq!(judged.ruling, Verdict::Invalid);
@@ -141,6 +142,7 @@ fn a_malformed_answer_is_a_violation_and_a_malformed_invocation_an_error() {
 fn its_own_properties_are_used() {
     let offered = single_call("offer", json!(1), json!(1));
     assert!(workloads::why_nothing_observed_with(&MAXIMUM.properties(), &offered).is_some());
+
     let counts = workloads::plant_violations(&MAXIMUM, &run(u64::max), &options());
     assert_eq!((counts.len(), counts[0].kind), (1, "stale read"));
     assert!(counts[0].planted > 0 && counts[0].caught == counts[0].planted, "{counts:?}");

@@ -37,10 +37,12 @@ fn line(entry: &Entry) -> String {
             ("leader-change", Some(armed), after, Some(latest))
         }
     };
+
     // The file has keys for the aim. The kind and the load stay in `how`.
     let aim = entry.aim();
     let mut plain = entry.clone();
     plain.set_aim(None);
+
     let fields = [
         ("on", json!(on)),
         ("from", json!(from.map(text))),

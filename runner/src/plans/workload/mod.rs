@@ -93,11 +93,13 @@ pub(super) fn find_operations(
     } else {
         system.profile().clients.operations.as_ref()
     };
+
     // Weaker models that follow sessions ignore real time, so they run without deletes.
     // There, a read of a missing key could have seen almost any delete, which would hide violations.
     let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
         && workloads::register_model(workload, consistency)
             .is_none_or(|model| model.has_sessions());
+
     let is_used = |f: &&str| {
         if omits_deletes && *f == "delete" {
             return false;
@@ -107,6 +109,7 @@ pub(super) fn find_operations(
             None => !workload.properties().opt_in.contains(f),
         }
     };
+
     let (used, unused): (Vec<&str>, Vec<&str>) =
         workload.functions().iter().copied().partition(is_used);
     if unused.is_empty() { Vec::new() } else { used.into_iter().map(str::to_owned).collect() }

@@ -26,11 +26,13 @@ impl Subject {
         let name = system.name();
         let clients = &system.profile().clients;
         let refuse = |message: String| Err(Failure::usage(message).hint(HINT));
+
         if !clients.can_perform_model() {
             return refuse(format!(
                 "`--model`: system `{name}` has no client program or HTTP client for its operations"
             ));
         }
+
         let model = load_model(path)?;
         if !model.runs() {
             return refuse(format!("the model {} lists no `operations` to run", model.source()));
@@ -39,6 +41,7 @@ impl Subject {
         if let Some(f) = model.functions().iter().find(is_missing) {
             return refuse(format!("`{name}` describes no request for `{f}` under `client`"));
         }
+
         self.own.model = Some(model);
         Ok(())
     }

@@ -22,6 +22,7 @@ pub(super) fn protect(
     let keeps_data = inputs.keeps_data;
     let is_legacy = project.compose.is_legacy;
     let writes = Storage::new(project, folders).lasting_writes();
+
     let mut sentences =
         Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
     if let Some((name, _)) = writes.first()
@@ -29,6 +30,7 @@ pub(super) fn protect(
     {
         return Err(data_refusal(project, name, sentences));
     }
+
     let reported_places = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
     for (name, service) in &mut project.services {
         let writable = writable_binds(name, service, inputs, is_legacy);
@@ -39,6 +41,7 @@ pub(super) fn protect(
             service.protected = writable;
         }
     }
+
     if sentences.is_empty() {
         return Ok(None);
     }

@@ -136,6 +136,7 @@ pub(super) fn fetch(
     has_build_section: impl Fn(&str) -> bool,
 ) -> Result<Images, Failure> {
     let mut images = inspect(programs, project);
+
     // Building comes first, because one service may use the image that another builds.
     for verb in ["build", "pull"] {
         let is_due = |(name, service): &(&String, &Service)| {
@@ -151,10 +152,12 @@ pub(super) fn fetch(
         if due.is_empty() {
             continue;
         }
+
         let mut command = project.compose.command();
         let outcome =
             programs::run_visibly(command.args(["-p", &project.name, verb]).args(due.keys()));
         images = inspect(programs, project);
+
         let compose = project.compose.program.join(" ");
         if let Some((name, service)) =
             due.iter().find(|(_, service)| !images.contains_key(&service.image))
@@ -172,6 +175,7 @@ pub(super) fn fetch(
                 .hint("mend the error above, or remove `pull_policy` to test the image that exists")
         })?;
     }
+
     match project.services.iter().find(|(_, service)| !images.contains_key(&service.image)) {
         Some((name, Service { image, .. })) => Err(Failure::usage(format!(
             "the image `{image}` of service `{name}` is missing, and it has `pull_policy: never`"

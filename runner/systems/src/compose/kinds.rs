@@ -36,6 +36,7 @@ impl Kinds {
             }
             kinds.further.insert(name.clone(), nodes::find(project, services, &names)?);
         }
+
         if let Some(names) = &inputs.nodes {
             kinds.main = nodes::find(project, services, names)?;
         } else {
@@ -46,6 +47,7 @@ impl Kinds {
                 kinds.further.entry(kind_name).or_default().extend(group);
             }
         }
+
         nodes::check(project, &kinds.all(), client)?;
         Ok(kinds)
     }

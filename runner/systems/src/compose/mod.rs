@@ -68,6 +68,7 @@ pub fn create_with(
     if selection.program.is_some() {
         return Err(Failure::usage("`--bin`: the compose file says what its containers run"));
     }
+
     let inputs = Inputs::read(&selection.name, &selection.arguments)?;
     let (engine, resolved) = std::thread::scope(|scope| {
         let resolved = scope.spawn(|| resolve(programs, &inputs));
@@ -75,11 +76,13 @@ pub fn create_with(
     });
     let engine = engine?;
     let (mut project, resolved) = resolved?;
+
     provisions::read(&resolved, &mut project)?;
     let is_built = |name: &str| !resolved["services"][name]["build"].is_null();
     let images = engine::fetch(programs, &project, is_built)?;
     project.record.engine = engine;
     project.secrets = inputs.secrets(&resolved);
+
     let services = configure(&mut project, &resolved, &images, catalog);
     system::create(selection, inputs, project, &services, client, catalog, &|project| {
         engine::has_templates(programs, project)

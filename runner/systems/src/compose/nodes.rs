@@ -111,11 +111,13 @@ pub(super) fn guess(
     let groups = server_groups(services.iter().filter(is_candidate), services);
     let likely = likely_groups(&groups);
     let cloned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
+
     if taken.is_empty()
         && let [only] = &likely[..]
     {
         return Ok(vec![cloned(only)]);
     }
+
     let servers = likely.iter().copied().filter(|group| !is_proxy(group[0]));
     let (built_in_clusters, other_clusters): (Vec<_>, Vec<_>) =
         servers.partition(|group| group[0].built_in.is_some());
@@ -126,6 +128,7 @@ pub(super) fn guess(
     let mut kinds = Vec::from_iter(
         other_clusters.into_iter().chain(built_in_clusters).map(|group| cloned(group)),
     );
+
     let is_node =
         |config: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == config.name);
     let proxies =

@@ -22,6 +22,7 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
     let variable_names =
         Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
     let variables = variables(&project.compose, &variable_names)?;
+
     let mut all_provisions = Vec::new();
     for name in project.services.keys() {
         let keys = &resolved["services"][name];
@@ -37,6 +38,7 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
             pre_stop: hooks("pre_stop", &Value::Null),
         });
     }
+
     for (service, provisions) in project.services.values_mut().zip(all_provisions) {
         service.provisions = provisions;
     }
@@ -102,6 +104,7 @@ impl Grant<'_> {
         is_legacy: bool,
     ) -> Result<Option<Vec<u8>>, String> {
         let stated = |key: &str| text(&self.source[key]);
+
         let for_swarms =
             ["driver", "template_driver"].into_iter().find(|key| stated(key).is_some());
         if let Some(key) = for_swarms {
@@ -110,6 +113,7 @@ impl Grant<'_> {
         if resolved::is_external(self.source) {
             return Err("`external` works only in a swarm".to_owned());
         }
+
         match (stated("file"), stated("environment")) {
             // Compose 1 ignores `configs`.
             (Some(file), _) if is_legacy && self.key == "configs" => {
@@ -145,10 +149,12 @@ fn variables(compose: &Compose, names: &[String]) -> Result<BTreeMap<String, Str
     if names.is_empty() {
         return Ok(BTreeMap::new());
     }
+
     // `${NAME+=}${NAME-}` becomes `=VALUE` if the variable is set, even to an empty value, and nothing otherwise.
     let asked =
         names.iter().map(|name| (name.clone(), json!(format!("${{{name}+=}}${{{name}-}}"))));
     let file = json!({KEY: Map::from_iter(asked)}).to_string();
+
     let failed = |why: String| {
         let names = names.join(", ");
         Failure::environment(format!("Compose does not tell the values of {names}: {why}"))
@@ -159,6 +165,7 @@ fn variables(compose: &Compose, names: &[String]) -> Result<BTreeMap<String, Str
     if !output.status.success() {
         return Err(failed(output.stderr.lines().last().unwrap_or_default().to_owned()));
     }
+
     let printed = resolved::parse(&output.stdout)?;
     let set = entries(&printed[KEY]).filter_map(|(name, value)| {
         Some((name.clone(), text(value)?.strip_prefix('=')?.to_owned()))

@@ -108,10 +108,12 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
             .hint("remove `network_mode`; services then reach each other by their names")
             .hint(super::programs::WITHOUT_CONTAINERS));
     }
+
     let mut networks: BTreeMap<_, _> = entries(&keys["networks"]).map(attachment).collect();
     if mode.is_none() && networks.is_empty() {
         networks.insert("default".into(), Attachment::default());
     }
+
     check_volumes_from(name, keys, project)?;
     let replicas = [&keys["scale"], &keys["deploy"]["replicas"]].into_iter().find_map(text);
     let separator = if project.compose.is_legacy { '_' } else { '-' };

@@ -153,6 +153,7 @@ fn parse_variables(mut text: &str) -> Vec<(String, String)> {
         }
         text = rest;
     }
+
     variables
 }
 

@@ -89,6 +89,7 @@ impl ServiceConfig {
     ) -> Self {
         let keys = &resolved["services"][name];
         let defaults = &image["Config"];
+
         let mut ports: BTreeSet<u16> =
             items(&keys["ports"]).chain(items(&keys["expose"])).filter_map(tcp_port).collect();
         // Only the file's own ports and health check count here, and not those of the image.
@@ -97,6 +98,7 @@ impl ServiceConfig {
             let exposed = entries(&defaults["ExposedPorts"]);
             ports.extend(exposed.filter_map(|(port, _)| tcp_port(&port.as_str().into())));
         }
+
         let mut config = Self {
             name: name.to_owned(),
             service: service.clone(),
@@ -109,6 +111,7 @@ impl ServiceConfig {
             built_in: None,
             files: files(service, keys, resolved),
         };
+
         let systems = catalog.systems.iter();
         let mut offers =
             systems.filter_map(|system| Some((system.name(), system.profile().recognizer?)));

@@ -169,9 +169,11 @@ mod tests {
         };
         let named = json!({"networks": {"n": {"interface_name": "db0"}}});
         for (keys, wanted) in [
+            // Unknown keys, at any depth.
             (json!({"post_stop": [{}]}), "post_stop"),
             (json!({"post_start": [{"command": "a", "retries": 2}]}), "post_start.retries"),
             (json!({"networks": {"n": {"ipv6_address": "fd00::2"}}}), "networks.ipv6_address"),
+            // Values that a run cannot provide.
             (json!({"pid": "container:mine"}), "pid: container:mine"),
             (named.clone(), "networks.interface_name"),
         ] {

@@ -136,6 +136,7 @@ fn describe_with_client(
     // The user's programs know their ports themselves.
     let has_ports = inputs.keys.get("ports").is_some() || inputs.keys.has_serving_kind();
     let is_port_unknown = client == ClientKind::Unused && port.is_none() && !has_ports;
+
     kinds.complete(&mut inputs.keys);
     // A description needs a port, so an unknown port gets a placeholder.
     let port = if is_port_unknown { Some(1) } else { port };
@@ -143,6 +144,7 @@ fn describe_with_client(
     described
         .add_protocol(selection.isolation, client, catalog)
         .map_err(|why| inputs.wrong(&why))?;
+
     let profile = described.profile_mut();
     profile.nodes.is_port_unknown = is_port_unknown;
     if let Some(adapter) = adapter {
@@ -252,12 +254,14 @@ fn describe(
             "the nodes expose no port or several; name the one for clients, as in `ports = { client = 7001 }`",
         ));
     }
+
     inputs.keys.set_default("name", plain_name(&project.name).into());
     inputs.keys.set_default("about", "the containers of a compose file".into());
     let here = absolute(&inputs.keys_file);
     let here = here.parent().unwrap_or(&here);
     let description = described::parse(&inputs.keys.to_toml(), here, client);
     let description = description.map_err(|why| inputs.wrong(&why))?;
+
     let unknown = description.services().find(|name| !project.services.contains_key(*name));
     if let Some(name) = unknown {
         return Err(nodes::unknown(project, name));
@@ -277,6 +281,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
         connector: built_in.clients.connector.clone(),
         ..built_in.clients
     };
+
     let not_survived_by_file = std::mem::take(&mut profile.faults.not_survived);
     let survives_downgrade = profile.faults.survives_downgrade;
     profile.faults = FaultProfile { survives_downgrade, ..built_in.faults.clone() };
@@ -290,6 +295,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
     profile.faults.is_set_up_durable = true;
     // Containers restart slowly, so drawn faults rarely come to an outage by themselves.
     profile.faults.opens_with_outage = true;
+
     profile.nodes.has_leaders = built_in.nodes.has_leaders;
     profile.nodes.may_have_replicas = built_in.nodes.may_have_replicas;
     profile.nodes.is_probe_a_program = false;

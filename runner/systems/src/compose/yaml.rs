@@ -61,6 +61,7 @@ impl<'a> Reader<'a> {
         if self.path.len() > MAX_DEPTH || self.count > MAX_VALUES {
             return Err(format!("line {line}: too many values, or too deeply nested"));
         }
+
         let (value, anchor) = match event {
             Event::Scalar(text, ScalarStyle::Plain, anchor, None) => (plain(&text), anchor),
             Event::Scalar(text, _, anchor, _) => (text.into_owned().into(), anchor),
@@ -74,6 +75,7 @@ impl<'a> Reader<'a> {
             }
             _ => return Err(format!("line {line}: expected a value")),
         };
+
         if anchor != NO_ANCHOR {
             self.anchors.insert(anchor, (value.clone(), self.count - count_before));
         }

@@ -130,6 +130,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(trusted) = &self.trusted else { return Ok(ServerCertVerified::assertion()) };
+
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().cloned());
         let parsed = ParsedCertificate::try_from(certificate)?;
@@ -140,6 +141,7 @@ impl ServerCertVerifier for Verifier {
             Err(Error::InvalidCertificate(CertificateError::Other(_))) if is_itself_trusted => {}
             verified => verified?,
         }
+
         let mut hosts = self.hosts.iter().flat_map(|host| ServerName::try_from(host.as_str()));
         if !hosts.any(|host| verify_server_name(&parsed, &host).is_ok()) {
             verify_server_name(&parsed, name)?;

@@ -149,6 +149,7 @@ impl Command {
                 return command.to_node_command(values, more, environment);
             }
         };
+
         let mut words = words.into_iter().chain(more.iter().cloned());
         let own = environment.iter().filter(|(_, value)| values.can_fill(value));
         let own = own.map(|(name, value)| (name.clone(), values.fill(value)));

@@ -104,6 +104,7 @@ pub fn create_for(
         let why = "`in` names a service, but there is no `compose = \"compose.yaml\"`";
         return Err(unusable(name, why));
     }
+
     let words = description.claims.take_overrides(&selection.arguments).map_err(Failure::usage)?;
     let bin = selection.program.clone();
     let variant = Variant::parse(&words, bin, &description.lifecycle.variables)?;
@@ -112,6 +113,7 @@ pub fn create_for(
         .add_protocol(selection.isolation, client, catalog)
         .map_err(|why| unusable(name, &why))?;
     system.add_raft(catalog).map_err(|why| unusable(name, &why))?;
+
     check_bin(&system, selection)?;
     if let Some(class) = system.lifecycle.class_deleting_nothing() {
         let why =
@@ -181,12 +183,14 @@ impl DescribedSystem {
         let words = description.claims.take_overrides(words).map_err(Failure::usage)?;
         let variant = Variant::parse(&words, None, &description.lifecycle.variables)?;
         let system = Self::new(file, description, variant, Some(project));
+
         let deleting = system.lifecycle.deleting_classes().next();
         if let Some(class) = deleting.map(faults::Fault::name) {
             let why =
                 format!("`faults.{class}`: the harness cannot replace a container by a new one");
             return Err(unusable(file, &why));
         }
+
         if system.lifecycle.has_certificates {
             let why = "the run makes no certificates for containers; name your own, as in `{here}/ca.pem`";
             return Err(unusable(file, why));
@@ -243,14 +247,17 @@ impl DescribedSystem {
         let file = &self.description;
         let Some(table) = &file.protocol else { return Ok(()) };
         let create = protocol::find(table, catalog)?;
+
         let uses_client_of_file = client == ClientKind::Program;
         let mut settings = self.protocol_settings(table, isolation);
         settings.read_login(uses_client_of_file)?;
         protocol::secrets::find(&settings, self.lifecycle.typed_variables()).make_known();
         let protocol = create(&settings)?;
+
         if uses_client_of_file {
             self.profile.clients = protocol::clients(&*protocol, table, file)?;
         }
+
         let main = file.main();
         let nodes = &mut self.profile.nodes;
         nodes.is_main_probe_built_in =
@@ -261,6 +268,7 @@ impl DescribedSystem {
         if let Some(main_kind) = nodes.kinds.first_mut() {
             main_kind.has_probe = nodes.has_leaders;
         }
+
         self.protocol = Some(protocol);
         self.create_protocol = Some(create);
         Ok(())
@@ -450,12 +458,14 @@ impl System for DescribedSystem {
                 _ => probe_address,
             };
             let values = self.lifecycle.node_values(spec).with_probe_address(address).with_pid(pid);
+
             let began = Instant::now();
             let program = self.lifecycle.beside(spec, command, &values);
             let output = process::run_until(&program, &|| began.elapsed() >= limit);
             if output.is_success() {
                 return;
             }
+
             let why = if output.is_cancelled() {
                 format!("was cut short after {} s", limit.as_secs_f64())
             } else {
@@ -501,6 +511,7 @@ fn profile(file: &Description) -> Profile {
     let only_programs = vec![PROGRAMS];
     let workloads =
         if has_own_workload && file.client.is_none() { &only_programs } else { &file.workloads };
+
     let mut profile = Profile {
         nodes: NodeProfile {
             addressing: addressing(file),
@@ -532,6 +543,7 @@ fn profile(file: &Description) -> Profile {
         },
         ..Profile::new(&file.name, &file.about)
     };
+
     file.add_to(&mut profile);
     profile
 }

@@ -149,9 +149,11 @@ mod tests {
         let invoke = |f, value| Invocation { f, key: None, value };
         assert_eq!(invoke("enqueue", json!(3)).ok(None), Ok(json!(3)));
         assert!(invoke("dequeue", Value::Null).ok(None).is_err());
+
         let txn = invoke("txn", json!([["append", 1, 2], ["r", 1, null]]));
         let filled = json!([["append", 1, 2], ["r", 1, [2]]]);
         assert_eq!(txn.ok(Some(&filled)), Ok(filled));
+        // No result, a missing step, and a key of another type.
         for wrong in
             [Value::Null, json!([["r", 1, [2]]]), json!([["append", 1, 2], ["r", "1", [2]]])]
         {

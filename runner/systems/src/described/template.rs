@@ -335,7 +335,9 @@ mod tests {
             "unknown name `{node}`; here there are {here}, {bin}, {args}, {sync}"
         );
         assert!(error("{w:1}", Scope::Node).unwrap().contains("write `{{w:1}}`"));
+
         for (text, smallest) in [
+            // Each text with the smallest scope that knows its names.
             ("{pid}", Scope::Process),
             ("{probe}", Scope::Probe),
             ("{peers:{node}}", Scope::Node),
@@ -348,6 +350,7 @@ mod tests {
                 assert_eq!(error(text, scope).is_none(), scope >= smallest, "{text} {scope:?}");
             }
         }
+
         assert!(error("{address:m}", Scope::Process).is_some());
     }
 }

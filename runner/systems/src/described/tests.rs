@@ -4,6 +4,7 @@ use super::*;
 
 #[test]
 fn a_file_is_told_from_a_name() {
+    // A file has a folder or ends in `.toml`.
     for (name, told) in [("reference", false), ("my.toml", true), ("./etcd", true), ("toml", false)]
     {
         assert_eq!(is_file(name), told, "{name}");
@@ -19,6 +20,7 @@ fn a_file_is_read_however_an_editor_saved_it() {
     let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let returns = text.replace('\n', "\r");
+
     for bytes in [windows.into_bytes(), marked.into_bytes(), little, big, returns.into_bytes()] {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, &bytes).unwrap();
@@ -78,6 +80,7 @@ fn a_stop_command_that_fails_or_is_cut_short_leaves_a_warning() {
         system.stop(&crate::samples::spec(1), address, 1, Duration::from_secs(seconds));
         system.lifecycle.failed_stop.lock().take()
     };
+
     assert_eq!(warning("true", 30), None);
     assert!(warning("echo no such option; exit 2", 30).unwrap().ends_with(": no such option"));
     assert!(warning("sleep 30", 0).unwrap().ends_with("n1 was cut short after 0 s"));

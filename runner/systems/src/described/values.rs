@@ -220,22 +220,28 @@ mod tests {
         let values =
             values(&spec(2)).with_probe_address("127.0.0.1:4001".parse().unwrap()).with_pid(7);
         for (text, filled) in [
+            // A value is not filled in again, even if it looks like a placeholder.
             ("{here} {data} {folder}", "/here /run/a {node}/data /run/a {node}/work"),
             ("{probe} {probe_port} {pid} {args}", "127.0.0.1:4001 4001 7 -v a b"),
             ("{address:n4} {address:n300} {known_as}", "10.77.0.4 10.77.1.44 10.77.0.2"),
+            // Lists of nodes, with their separators.
             ("gcomm://{all:{node}}?me={node}", "gcomm://n1,n2,n3?me=n2"),
             ("{peers(; ):{address}:1}", "10.77.0.1:1; 10.77.0.3:1"),
             ("{each:server.{number}={node}}\n", "server.1=n1\nserver.2=n2\nserver.3=n3\n"),
             (r#"{"m":[{peers:{"id":{number}}}]}"#, r#"{"m":[{"id":1},{"id":3}]}"#),
+            // A list of lines repeats the indentation and the dash.
             ("a:\n  {each_peer:{node}: 1}", "a:\n  n1: 1\n  n3: 1"),
             ("a:\n  - {each_peer:{node}}", "a:\n  - n1\n  - n3"),
             ("a = [{each_peer:{number},}]", "a = [1,\n3,]"),
+            // Other braces stay, and double braces escape.
             ("cluster { name: {node} }", "cluster { name: n2 }"),
             ("{{w:1}} {{node}} {all: true} {}{x", "{w:1} {n2} {all: true} {}{x"),
+            // A list that is never closed is plain text.
             ("{all:{node}", "{all:n2"),
         ] {
             assert_eq!(values.fill(text), filled);
         }
+
         assert_eq!(values.fill_word("{each_peer:{node}:6379}"), ["n1:6379", "n3:6379"]);
         assert_eq!(values.fill_word("{all( ):{node}}"), ["n1 n2 n3"]);
         assert_eq!(values.fill_word("{args}"), ["-v", "a b"]);

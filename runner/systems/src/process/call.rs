@@ -53,15 +53,18 @@ pub fn run_with_input(
         }
         None => Stdio::null(),
     };
+
     let child = ChildProcess::spawn(command.stdin(stdin));
     // `command` still holds the pipe's reading end. Drop it, or the writer could block after the program has ended.
     command.stdin(Stdio::null());
     let mut child = child?;
+
     let stdout = read(child.take_stdout());
     let stderr = read(child.take_stderr());
     let late =
         || io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", limit.as_secs()));
     let status = child.wait_or_end(limit)?.ok_or_else(late)?;
+
     let stdout = stdout.recv_timeout(OUTPUT_LIMIT);
     let stdout = stdout.map_err(|_| io::Error::other("its output does not end"))?;
     let stderr = stderr.recv_timeout(OUTPUT_LIMIT).unwrap_or_default();

@@ -205,6 +205,7 @@ mod tests {
         command.args(["-c", "read line; exit 3"]).stdin(Stdio::piped());
         let mut child = ChildProcess::spawn(&mut command).unwrap();
         assert!(timeout(Duration::from_millis(10), child.exited()).await.is_err());
+
         drop(child.take_async_stdin());
         let status = timeout(PATIENCE, child.exited()).await.unwrap().unwrap();
         assert_eq!(status.code(), Some(3));

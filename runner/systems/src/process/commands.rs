@@ -111,10 +111,12 @@ pub fn run_lasting(
     // The subreaper writes a byte to `theirs` when the command has succeeded.
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
+
     // Nothing is sent on this channel. Dropping `Background` closes it, which ends the capture.
     let (wanted, is_wanted) = mpsc::channel::<()>();
     // The thread reports at most twice, at the success and at the end, so it never blocks.
     let (report, reported) = mpsc::sync_channel(2);
+
     let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
         let has_succeeded = Cell::new(false);
         // The closure runs after each read of the output, and returns whether to end all processes.
@@ -131,6 +133,7 @@ pub fn run_lasting(
         });
         let _ = report.send(output);
     })?;
+
     let background = Background(Some((wanted, thread)));
     loop {
         match reported.recv_timeout(CANCEL_INTERVAL) {
@@ -173,6 +176,7 @@ fn watch(
     let pipes = child.take_stdout().zip(child.take_stderr());
     let (mut stdout, mut stderr) = pipes.ok_or_else(|| std::io::Error::other("no pipe"))?;
     let exit = child.exit_watch();
+
     loop {
         // Check the status before reading, so that output written just before the exit is not
         // missed.
@@ -182,9 +186,11 @@ fn watch(
         if let Some(status) = ended {
             return Ok(Ending::Exited(status));
         }
+
         if is_over(output) {
             return Ok(Ending::Cancelled);
         }
+
         // Wait for output or the exit, and then for the rest of `READ_PAUSE`, which slows a flood of output down.
         let next_read = Instant::now() + READ_PAUSE;
         exit.wait(CANCEL_INTERVAL, &[stdout.as_fd(), stderr.as_fd()]);
@@ -238,6 +244,7 @@ mod tests {
         let is_over = || !log.borrow().is_empty() || start.elapsed() > PATIENCE;
         run_logged(&sh("printf 'a\\nb'; exec sleep 1000"), &is_over, &append);
         assert_eq!(log.take(), ["a\n", "b"]);
+
         run_logged(&sh("seq 100000"), &|| false, &append);
         let flood = log.take().concat();
         assert!(flood.lines().eq((1..=100_000).map(|number| number.to_string())));
@@ -305,12 +312,14 @@ mod tests {
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
+
         let deadline = Instant::now() + PATIENCE;
         while !std::fs::read_to_string(&file).is_ok_and(|text| text.ends_with('\n')) {
             assert!(Instant::now() < deadline, "nothing was started");
             std::thread::sleep(Duration::from_millis(5));
         }
         assert!(is_there(number_in(&file)));
+
         stand_in.kill().unwrap();
         stand_in.wait().unwrap();
         while is_there(number_in(&file)) {

@@ -94,16 +94,19 @@ fn watch(program: Pid, success: Option<RawFd>) -> ! {
     // SAFETY: nothing in this process uses the closed descriptors.
     let closed = unsafe { faults::netns::descriptors::close_all_but(success) };
     let _ = set_name(c"subreaper");
+
     let ended = if closed.is_ok() { await_end(Some(program)) } else { None };
     if ended.is_none() {
         // The program has not been reaped, so its process ID and group ID are not reused.
         let _ = killpg(program, Signal::SIGKILL);
     }
+
     if let (Some(success), Some(WaitStatus::Exited(_, 0))) = (success, ended) {
         // SAFETY: the descriptor was kept open, and the buffer has one byte.
         unsafe { libc::write(success, [0_u8].as_ptr().cast(), 1) };
         await_end(None);
     }
+
     end_descendants();
     if let Some(WaitStatus::Signaled(_, signal, _)) = ended {
         end_by_signal(signal);

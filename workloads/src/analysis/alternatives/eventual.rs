@@ -128,6 +128,7 @@ impl<'a> SetOperations<'a> {
     fn of(history: &'a History) -> Option<Self> {
         let held = initial_elements(history).into_iter().collect();
         let mut set = Self { held, changes: HashMap::new(), reads: Vec::new() };
+
         for operation in history.operations.iter().filter(|operation| !failed(operation)) {
             let element = || datum(&operation.input, "").ok();
             match operation.f.as_str() {
@@ -154,6 +155,7 @@ impl<'a> SetOperations<'a> {
                 }
             }
         }
+
         Some(set)
     }
 
@@ -168,12 +170,14 @@ impl<'a> SetOperations<'a> {
                 *start = read.start.max(*start);
             }
         }
+
         let whole_reads =
             self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
         let last = LastReads::of(
             whole_reads.map(|(read, _)| *read),
             self.changes.values().flatten().copied(),
         );
+
         self.reads.iter().all(|(read, shown)| match shown {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,

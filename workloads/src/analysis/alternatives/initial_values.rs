@@ -55,6 +55,7 @@ fn of_separate_keys(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Optio
     // For each invalid key, its operations and the values that explain them.
     let mut explained: BTreeMap<Option<&Name>, (History, ExplainingValues)> = BTreeMap::new();
     let mut judged = judgement.clone();
+
     // A check stops early after the first violation, so keys that it left undecided may be invalid too.
     // Explain the invalid keys and judge the rest again, until the rest has no violation.
     loop {
@@ -66,6 +67,7 @@ fn of_separate_keys(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Optio
             if key.is_some_and(|key| stated.contains_key(key.as_str())) {
                 return None;
             }
+
             let part = case.of_key(key);
             let values = explaining_values(case, &part, &violation.operations);
             if values.is_empty() {
@@ -73,12 +75,14 @@ fn of_separate_keys(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Optio
             }
             explained.insert(key, (part, values));
         }
+
         let rest =
             select(case.history, |operation| !explained.contains_key(&operation.key.as_ref()));
         if rest.operations.is_empty() || judged.unknown.is_empty() {
             let is_rest_valid = true;
             return choose_values(case, &explained, &rest, is_rest_valid);
         }
+
         judged = case.judge(&rest)?;
         if judged.ruling != Verdict::Invalid {
             let is_rest_valid = judged.ruling == Verdict::Valid;
@@ -173,6 +177,7 @@ fn same_value(
                 None => is_valid_from(case, part, value)?,
             };
         }
+
         if !rest.operations.is_empty() {
             let judged = judge_from(case, rest, value, case.null_may_be_unknown)?;
             match judged {
@@ -181,6 +186,7 @@ fn same_value(
                 Verdict::Invalid => return None,
             }
         }
+
         Some((value.clone(), is_proven))
     })
 }
@@ -198,6 +204,7 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
         Object::Queue | Object::UnorderedQueue => of_queue(&part.operations),
         _ => Vec::new(),
     };
+
     // Try the counterexample first, because it is small. If it is invalid with an initial value, so
     // is the whole history. This is sound for registers, because the counterexample contains every
     // write that its reads may have seen. It is unsound if the counterexample contains a failed
@@ -209,6 +216,7 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
     let refuted = |value: &Value| {
         is_sound && judge_from(case, &proof, value, lenient) == Some(Verdict::Invalid)
     };
+
     let candidates = candidates.into_iter().filter(|value| !refuted(value));
     candidates
         .filter_map(|value| is_valid_from(case, part, &value).map(|sure| (value, sure)))
@@ -317,6 +325,7 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
     let has_removes = operations.iter().any(|operation| operation.f == "remove");
     let mut shown_before_add: BTreeMap<Datum, Value> = BTreeMap::new();
     let mut in_every_read: Option<BTreeMap<Datum, Value>> = None;
+
     for operation in operations {
         let Some((answer, end)) = answer_and_end(operation) else { continue };
         let Some(shown) = shown_elements(operation, answer) else { continue };
@@ -325,6 +334,7 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
                 shown_before_add.insert(element.clone(), value.clone());
             }
         }
+
         if operation.f == "read" && !has_removes {
             match &mut in_every_read {
                 Some(in_every_read) => {
@@ -334,12 +344,14 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
             }
         }
     }
+
     let mut in_every_read = in_every_read.unwrap_or_default();
     // These adds are recorded as failed but got no answer. That mistake explains their elements.
     let timed_out = operations.iter().filter(|add| add.f == "add" && is_timeout(add));
     for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
         in_every_read.remove(&element);
     }
+
     let mut candidates = Vec::new();
     for held in [shown_before_add, in_every_read] {
         if !held.is_empty() {
@@ -415,6 +427,7 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
     let first_add_end =
         adds.iter().filter_map(|(add, _)| answer_and_end(add)).map(|(_, end)| end).min();
     let first_add_end = first_add_end.unwrap_or(u64::MAX);
+
     // The first read proposes the candidates, and each further read narrows them down.
     let mut candidates: Option<BTreeSet<i128>> = None;
     let reads = operations.iter().filter(|operation| operation.f == "read");
@@ -422,6 +435,7 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
         let Some(sum) = answer_and_end(read).and_then(|(value, _)| sum(value).ok()) else {
             continue;
         };
+
         let (certain, open) = visible_adds(read, &adds);
         let Ok(possible) = PossibleSums::of(certain, &open, stop) else { return Vec::new() };
         let may_be_negative = read.start <= first_add_end;

@@ -76,12 +76,14 @@ pub fn alternatives(
     if judgement.ruling != Verdict::Invalid {
         return None;
     }
+
     let options = JudgeOptions { certify: false, ..options.clone() };
     let workload = under_model(workload, history.header.consistency.as_deref());
     let case = InvalidHistory::new(workload, history, options);
     if let Some(found) = weaker_model(&case, judgement) {
         return Some(found);
     }
+
     let start = if history.initial_assumed { other_initial_values(&case, judgement) } else { None };
     let promise = if history.workload_assumed { weaker_promise(&case, "") } else { None };
     // Each assumption that excuses the history comes with the default that it replaces.
@@ -92,6 +94,7 @@ pub fn alternatives(
         excuses.push(both);
         defaults.push(default);
     }
+
     Some(describe_assumptions(&case, judgement, &excuses, &defaults))
 }
 
@@ -129,6 +132,7 @@ fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Al
     if !checks_only_linearizability {
         return None;
     }
+
     let promised = models::weaker_promise(&case.history.header)?;
     let has_one_order = matches!(promised, "serializable" | "sequential");
     let is_impossible = |found: &Violation| {
@@ -137,6 +141,7 @@ fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Al
     if judgement.violations.iter().any(is_impossible) {
         return None;
     }
+
     Some(Alternatives {
         message: format!(
             "not {checked_model}, but the header promises only `{promised}`, which is not judged"
@@ -234,6 +239,7 @@ fn other_initial_values(
     if case.history.has_equal_times && case.has_keys() && !is_legal_from(case, &values) {
         return None;
     }
+
     let consequence = match decided {
         true => "then it is valid",
         false => "then it may be valid; there was no time to decide that",
@@ -242,6 +248,7 @@ fn other_initial_values(
         KeyValues::Same(value) => assume_same_value(case, &value, consequence),
         KeyValues::ByKey(values) => assume_values_by_key(case, values, consequence),
     };
+
     let strict = match case.object {
         Object::Counter => {
             DefaultAssumption { condition: "it was 0 at first", flag: "--initial 0".to_owned() }
@@ -340,12 +347,14 @@ fn weaker_promise(
         Object::Queue => return queues::weaker_promise(case, flags),
         _ => return None,
     };
+
     let judged = weaker.and_then(by_name).map(|weaker| judge(weaker, case.history, &case.options));
     let verdict = judged.and_then(Result::ok).map(|judged| judged.ruling);
     let then = match verdict {
         Some(Verdict::Valid) => "then it is valid",
         _ => "then no violation is known",
     };
+
     let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
     let flag = format!("--workload {}", case.workload.name());
     Some((

@@ -35,10 +35,12 @@ pub(super) fn weaker_promise(
     // Without an answer other than null, an unordered queue has shown nothing.
     let takes = case.history.operations.iter().filter(|operation| operation.f != "enqueue");
     let has_output = takes.filter_map(answer_and_end).any(|(answer, _)| !answer.is_null());
+
     let header_states_model = case.history.header.consistency.is_some();
     // A consistency model that the header states is never replaced.
     let mut candidates =
         WEAKER.into_iter().filter(|(_, model, ..)| model.is_none() || !header_states_model);
+
     candidates.find_map(|(name, model, condition, default_condition)| {
         let workload = under_model(by_name(name)?, model);
         let judged = workload.judge(case.history, &case.options).ok()?;
@@ -51,6 +53,7 @@ pub(super) fn weaker_promise(
             Verdict::Valid if has_output => "then it is valid",
             _ => "then no violation is known",
         };
+
         let model = model.map(|model| format!(" --consistency {model}")).unwrap_or_default();
         let hint = format!("`--workload {name}{model}{flags}` if {condition} ({then})");
         Some((

@@ -81,6 +81,7 @@ fn a_start_value_must_explain_all_keys_together() {
             );
         }
     }
+
     let history = history::read_jsonl(text.as_bytes()).unwrap();
     assert!(history.initial_assumed && history.has_equal_times);
     assert_eq!(told(&history), "invalid");
@@ -127,9 +128,11 @@ fn a_register_may_have_held_something() {
         "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("register", &lines, &expected);
+
     let mut stated = history("register", &lines);
     stated.initial_assumed = false;
     assert_eq!(told(&stated), "invalid", "what was stated is not doubted");
+
     let (_, found) = judge(&history("register", &lines));
     let conflict = "if it was empty at first, these contradict each other: \
                     read → 0 (c0, operation 0)";
@@ -139,6 +142,7 @@ fn a_register_may_have_held_something() {
 #[test]
 fn no_start_value_explains_a_lost_write() {
     for lines in [
+        // After the write, a read shows an earlier state.
         vec![("", 0, 1, "write", "1", "1"), ("", 2, 3, "read", "null", "null")],
         vec![("", 0, 1, "write", "1", "1"), ("", 2, 3, "read", "null", "0")],
         vec![
@@ -146,6 +150,7 @@ fn no_start_value_explains_a_lost_write() {
             ("", 2, 3, "write", "1", "1"),
             ("", 4, 5, "read", "null", "0"),
         ],
+        // The value changed without a write.
         vec![("", 0, 1, "read", "null", "0"), ("", 2, 3, "read", "null", "5")],
         // A read returned the new value, and a later one returned null again.
         vec![
@@ -198,6 +203,8 @@ fn keys_may_have_held_different_values_and_the_others_must_be_legal() {
         same.contains("`--initial 0` if every key held 0 at first (then it is valid)"),
         "{same}"
     );
+
+    // The keys show different values.
     lines[1].5 = "5";
     let expected = [
         "unknown: legal if key a held 0 and key b held 5 at first, illegal if it was empty at \
@@ -207,9 +214,12 @@ fn keys_may_have_held_different_values_and_the_others_must_be_legal() {
         "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("register", &lines, &expected);
+
     // This compare-and-set succeeded, so key b must have started out empty.
     lines[1] = ("b", 2, 3, "cas", "[null,5]", "[null,5]");
     assert!(told(&history("register", &lines)).contains("\"initial_values\":{\"a\":0}"));
+
+    // No initial value explains a wrong read after the write of key c.
     lines[3].5 = "2";
     assert_told("register", &lines, &["invalid"]);
 }
@@ -222,6 +232,7 @@ fn a_key_that_was_not_decided_may_be_illegal() {
         ("b", 2, 3, "write", "1", "1"),
         ("b", 4, 5, "read", "null", "1"),
     ];
+    // Key b is valid if its read shows the written 1. Otherwise the initial value of a is no excuse.
     for (answer, explained) in [("1", true), ("2", false)] {
         lines[2].5 = answer;
         let history = history("register", &lines);
@@ -235,6 +246,7 @@ fn a_key_that_was_not_decided_may_be_illegal() {
             explored: 0,
             reached: String::new(),
         });
+
         let register = by_name("register").unwrap();
         let found = alternatives(register, &history, &judgement, &options());
         assert_eq!(found.is_some(), explained, "{found:?}");
@@ -249,6 +261,7 @@ fn sets_may_be_behind_until_the_end() {
         ("", 4, 5, "add", "2", "2"),
         ("", 6, 7, "read", "null", "[1,2]"),
     ];
+
     let message = "unknown: legal if reads may be stale and all nodes eventually agree, illegal if \
                    each read must show all that was acknowledged before it";
     let strict = "`--workload set` if each read must show all that was acknowledged before it (then \
@@ -256,23 +269,29 @@ fn sets_may_be_behind_until_the_end() {
     let weaker = "`--workload g-set` if reads may be stale and all nodes eventually agree";
     let expected = [&format!("{message}{WHICH}"), &format!("{weaker} (then it is valid)"), strict];
     assert_told("set", &old, &expected);
+
     let mut marked = old;
     marked[3].4 = "\"final\"";
     let expected = [&format!("{message}{WHICH}"), &format!("{weaker} (then it is valid)"), strict];
     assert_told("set", &marked, &expected);
+
     let mut stated = history("set", &old);
     stated.workload_assumed = false;
     assert_eq!(told(&stated), "invalid", "what was stated is not doubted");
+
     let mut removed = old.to_vec();
     removed.push(("", 8, 9, "remove", "2", "2"));
     removed.push(("", 10, 11, "read", "null", "[1]"));
     assert_told("set", &removed, &[&format!("{message}{WHICH}"), strict]);
+
+    // The last read still shows the removed element.
     removed[5].5 = "[1,2]";
     assert_told("set", &removed, &["invalid"]);
 }
 
 #[test]
 fn what_a_set_lost_or_invented_stays_invalid() {
+    // The last read lacks an element, or shows one that was never added.
     for shown in ["[]", "[2]", "[1]", "[1,2,3]"] {
         let lines = [
             ("", 0, 1, "add", "1", "1"),
@@ -323,8 +342,12 @@ fn counters_may_be_behind_until_the_end() {
          invalid)",
     ];
     assert_told("counter", &lines, &expected);
+
+    // No subset of the adds has the sum 1.
     lines[1].5 = "1";
     assert_told("counter", &lines, &["invalid"]);
+
+    // A final read misses an add.
     lines[1].5 = "0";
     lines[4].5 = "3";
     assert_told("counter", &lines, &["invalid"]);
@@ -367,6 +390,8 @@ fn a_queue_may_have_held_something() {
         "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("queue", &lines, &expected);
+
+    // The same item comes out twice.
     let twice = [lines[0], lines[3], lines[3]];
     let expected = [
         "unknown: legal if items may come out more than once, illegal if each item must come out \
@@ -394,6 +419,8 @@ fn a_queue_may_have_no_order() {
          invalid)",
     ];
     assert_told("queue", &lines, &expected);
+
+    // Item 2 comes out twice, and item 1 is lost.
     lines[3] = ("", 6, 7, "drain", "null", "[2]");
     assert_told("queue", &lines, &["invalid"]);
 }
@@ -449,6 +476,7 @@ fn compare(
             assert_eq!(found, None);
             continue;
         }
+
         let legal: Vec<&Value> = starts
             .iter()
             .filter(|start| {
@@ -458,6 +486,7 @@ fn compare(
                 judged.ruling == Verdict::Valid
             })
             .collect();
+
         let lines: Vec<String> = history.operations.iter().map(shown).collect();
         let proof = &judgement.violations[0].operations;
         assert_eq!(
@@ -469,6 +498,7 @@ fn compare(
         invalid += usize::from(found.is_none());
         unknown += usize::from(found.is_some());
     }
+
     assert!(invalid > 20 && unknown > 20, "{workload}: {invalid} invalid, {unknown} unknown");
 }
 
@@ -533,6 +563,8 @@ fn another_start_value_and_a_weaker_promise_are_tried_together() {
         ];
         let text = told(&history(workload, &lines));
         assert!(text.contains(&both) && text.contains("(then it is valid)"), "{text}");
+
+        // The last read misses the add too.
         lines[3].5 = start;
         assert_told(workload, &lines, &["invalid"]);
     }
@@ -547,6 +579,7 @@ fn a_start_value_does_not_hide_a_timeout_that_is_recorded_as_fail() {
         history.operations[0].outcome = Outcome::Fail { index: 1, time: Nanos(1), error };
         judge(&history).1
     };
+
     assert_eq!(found("set", "add", "read", "[4]"), None);
     assert_eq!(found("queue", "enqueue", "dequeue", "4"), None);
     let conflict = found("register", "write", "read", "4").unwrap().conflict;

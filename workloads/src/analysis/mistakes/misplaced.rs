@@ -18,6 +18,7 @@ impl Explainer<'_> {
         let value_shown = shortened(value);
         let what = self.describe(case, case.operation);
         let peers = || case.peers.iter().copied();
+
         let looks_alike =
             |(other_list, other): &WrittenValue<'_>| *other_list == list && are_alike(other, value);
         if let Some(writer) = peers().find(|peer| self.writes_any(peer, looks_alike)) {
@@ -32,6 +33,7 @@ impl Explainer<'_> {
             );
             return Some((vec![advice], vec![writer.index]));
         }
+
         if let Some(writer) = peers().find(|peer| self.writes_any(peer, |other| *other == item)) {
             let advice = format!(
                 "{what} shows {value_shown} before {} began, which wrote it. If the system is right, the clocks of the \
@@ -40,6 +42,7 @@ impl Explainer<'_> {
             );
             return Some((vec![advice], vec![writer.index]));
         }
+
         self.explain_other_key(case, item, &what)
     }
 
@@ -56,6 +59,7 @@ impl Explainer<'_> {
             let searches_left = self.searches.get().checked_sub(1)?;
             self.searches.set(searches_left);
         }
+
         let may_write_elsewhere = |operation: &&Operation| {
             if operation.key == case.operation.key {
                 // Under the same key, only a transaction can have written to another list.
@@ -68,6 +72,7 @@ impl Explainer<'_> {
         let mut others = case.history.operations.iter().filter(may_write_elsewhere);
         let writer = others.find(|other| self.writes_any(other, has_value))?;
         let (written_list, _) = self.written_values(writer).into_iter().find(has_value)?;
+
         let written_key = match written_list {
             Some(name) => value_text(name),
             None => writer.key.as_deref()?.to_owned(),

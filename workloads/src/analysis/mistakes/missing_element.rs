@@ -84,6 +84,7 @@ mod tests {
         let history = read_foreign(text.as_bytes(), &ForeignOptions::new(Format::Txt)).unwrap();
         let set = by_name("set").unwrap();
         let mut judgement = set.judge(&history, &options()).unwrap();
+
         explain(set, &history, &mut judgement, &options());
         assert_eq!(judgement.violations[0].operations, [154, 1000]);
         assert!(judgement.violations[0].sentences[1].ends_with("does not show 77."));

@@ -76,6 +76,7 @@ pub fn explain_mistakes(
     let options = JudgeOptions { limits, threads: 1, certify: false, ..options.clone() };
     let properties = workload.properties();
     let explainer = Explainer { workload, properties, options, searches: Cell::new(MAX_SEARCHES) };
+
     let peers = by_key(history, &judgement.violations);
     let violations = std::mem::take(&mut judgement.violations);
     // Each violation, with whether a mistake explains it and the number of its sentences of advice.
@@ -85,6 +86,7 @@ pub fn explain_mistakes(
         if properties.object == Object::Set && violation.blocked.is_empty() {
             missing_element::reduce(history, violation);
         }
+
         // An impossible answer needs no explanation. If the counterexample is large, the checker does not say which
         // operations are blocked, so there is nothing to explain.
         if violation.by == IMPOSSIBLE || violation.blocked.is_empty() {
@@ -99,6 +101,8 @@ pub fn explain_mistakes(
             explainer.explain(history, &peers, violation)
         };
     }
+
+    // `false` sorts first, so the violations with a mistake lead.
     ranked.sort_by_key(|(_, (has_mistake, _))| !has_mistake);
     let advice = ranked.iter().map(|(_, (_, advice))| *advice).collect();
     judgement.violations = ranked.into_iter().map(|(violation, _)| violation).collect();
@@ -163,10 +167,12 @@ impl Explainer<'_> {
             let is_single = violations.len() == 1;
             // If there are several violations, the smallest is enough.
             let mut violation = violations.drain(..).next()?;
+
             part.header = starting_header(&part.header, &violation);
             header = part.header.clone();
             let peers = by_key(&part, std::slice::from_ref(&violation));
             let next = self.find_explanation(&part, &peers, &violation);
+
             if is_single && next.operations == explanation.operations {
                 violation.operations = next.operations.into_iter().collect();
                 return Some((violation, next.advice));
@@ -191,6 +197,7 @@ impl Explainer<'_> {
             violation.blocked.iter().filter_map(|blocked| find(history, blocked.operation));
         let blocked: Vec<&Operation> =
             blocked.filter(|operation| operation.end.is_some()).collect();
+
         let mut named_in_advice = BTreeSet::new();
         // The writes that the blocked and the named operations depend on.
         let mut context = BTreeSet::new();
@@ -210,6 +217,7 @@ impl Explainer<'_> {
             }
             context.extend(self.missing_writers(&case, &explanation.operations));
         }
+
         context.extend(&named_in_advice);
         let mut suspects: BTreeSet<u64> = named_in_advice.clone();
         suspects.extend(blocked.iter().map(|operation| operation.index));
@@ -224,6 +232,7 @@ impl Explainer<'_> {
                 break;
             }
         }
+
         explanation
     }
 
@@ -249,6 +258,7 @@ impl Explainer<'_> {
         if failed(case.operation) {
             return self.explain_visible_effect(case);
         }
+
         let unwritten_values = self.unwritten_values(case);
         let failures = self.failures(case, violation);
         // If a successful operation wrote the required value, this may be a stale read. In that
@@ -256,6 +266,7 @@ impl Explainer<'_> {
         let is_likely = |failure: &&Operation| {
             !unwritten_values.is_empty() || may_be_misrecorded(reason(failure))
         };
+
         if !failures.is_empty()
             && (!self.properties.shows_written_values || failures.iter().all(is_likely))
         {
@@ -264,6 +275,7 @@ impl Explainer<'_> {
             if self.properties.object == Object::Counter && !failures.iter().any(is_likely) {
                 return Some((Vec::new(), indexes));
             }
+
             let names: Vec<String> =
                 failures.iter().map(|failure| self.describe(case, failure)).collect();
             let mut advice = vec![format!(
@@ -274,6 +286,7 @@ impl Explainer<'_> {
             advice.extend(failures.first().and_then(|failure| explain_failure(failure)));
             return Some((advice, indexes));
         }
+
         unwritten_values
             .into_iter()
             .take(MAX_VALUES)
@@ -302,12 +315,14 @@ impl Explainer<'_> {
         let needs_written_value = |peer: &&&Operation| {
             self.required_values(peer).iter().any(|item| written_values.contains(item))
         };
+
         let witness = case
             .peers
             .iter()
             .filter(needs_written_value)
             .take(MAX_VALUES)
             .find(has_no_other_source)?;
+
         let mut advice = vec![format!(
             "{} shows a value that only {} could have written.",
             self.describe(case, witness),
@@ -330,6 +345,7 @@ impl Explainer<'_> {
         if failures.is_empty() || !explains(&failures) {
             return Vec::new();
         }
+
         // Drop each failure without which the others still explain the violation, least likely first.
         let mut place = 0;
         while place < failures.len() {
@@ -339,6 +355,7 @@ impl Explainer<'_> {
                 place += 1;
             }
         }
+
         if failures.len() > MAX_NAMED {
             failures.clear();
         }
@@ -473,10 +490,12 @@ impl Explainer<'_> {
             return Vec::new();
         }
         let Some((answer, _)) = answer_and_end(operation) else { return Vec::new() };
+
         let items = |list: &'a Value| list.as_array().into_iter().flatten();
         let without_list = |value: &'a Value| -> WrittenValue<'a> { (None, value) };
         let is_set = self.properties.object == Object::Set;
         let mut required_values: Vec<WrittenValue<'a>> = Vec::new();
+
         match operation.f.as_str() {
             "cas" => required_values.push(without_list(&operation.input[0])),
             "read" if is_set && answer.is_array() => {
@@ -495,6 +514,7 @@ impl Explainer<'_> {
             }
             _ => {}
         }
+
         required_values.retain(|(_, value)| !value.is_null());
         required_values
     }

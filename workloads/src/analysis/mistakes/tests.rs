@@ -179,6 +179,7 @@ fn a_mistake_is_named_also_where_the_proof_begins_later() {
     operations.push((1, "add", "a", "5", "fail", "timeout"));
     operations.push((0, "read", "a", "null", "ok", "25"));
     let history = rows("counter", &operations);
+
     let violation = &explained(&history).violations[0];
     assert_eq!(violation.operations, [40, 42]);
     assert_eq!(violation.earlier.as_ref().map(|earlier| earlier.operations), Some(20));
@@ -213,6 +214,7 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
         ("register" | "kv", 0) => "\"1\"".to_owned(),
         (_, value) => (value % 4).to_string(),
     };
+
     let mut text = format!("{{\"history\":1,\"workload\":\"{workload}\"}}\n");
     let mut open: Vec<(u64, Option<OpenOperation>)> = (0..3).map(|at| (at, None)).collect();
     let mut fresh = 3;
@@ -220,6 +222,7 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
         "lock" => crate::decode::lock::FUNCTIONS,
         _ => by_name(workload).expect("it is listed").functions(),
     };
+
     for index in 0..8 + draw.below(16) {
         let place = usize::try_from(draw.below(3)).expect("small");
         let (process, operation) = &mut open[place];
@@ -267,6 +270,7 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
                 }
             }
         };
+
         let time = index * clock;
         writeln!(
             text,
@@ -284,6 +288,7 @@ fn a_counterexample_tells_the_same_story() {
         ["kv", "register", "set", "counter", "queue", "lock", "append", "porcupine-kv"];
     let mut told = 0;
     let mut differ = Vec::new();
+
     for (stream, workload) in (0..).zip(WORKLOADS) {
         let mut draw = Random::new(11, stream);
         for round in 0..200 {
@@ -305,6 +310,7 @@ fn a_counterexample_tells_the_same_story() {
             }
         }
     }
+
     assert!(told > 500, "{told}");
     if let Some((workload, text, violation, file, again)) = differ.first() {
         let count = |name: &str| differ.iter().filter(|case| case.0 == name).count();

@@ -72,6 +72,7 @@ impl ExpectedForms {
                 _ => {}
             }
         }
+
         for initial in history.header.initial_values.values().chain([&history.header.initial]) {
             match initial {
                 Value::Array(items) if COLLECTIONS.contains(&workload.name()) => {
@@ -80,10 +81,12 @@ impl ExpectedForms {
                 _ => written.extend(Form::of(initial)),
             }
         }
+
         // The proof of a violation may lack the writes. Nearly all tests write whole numbers.
         if written.is_empty() {
             written.insert(Form::Integer);
         }
+
         let has_leases = history.operations.iter().any(|operation| operation.f == "grant");
         Self { workload: workload.name(), has_transactions, has_leases, written }
     }

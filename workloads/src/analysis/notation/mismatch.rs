@@ -20,6 +20,7 @@ pub fn misspelled_mismatches(
     if !workload.is_key_value() {
         return None;
     }
+
     let first = history.operations.iter().find(|operation| misspelled(operation).is_some())?;
     let mut strict = history.clone();
     for operation in
@@ -29,12 +30,14 @@ pub fn misspelled_mismatches(
             *error = Some(MISMATCH.into());
         }
     }
+
     let options = JudgeOptions { certify: false, ..options.clone() };
     let otherwise = match judge(workload, &strict, &options).ok()?.ruling {
         Verdict::Valid => return None,
         Verdict::Invalid => "illegal",
         Verdict::Unknown => "undecided",
     };
+
     let error = truncated(misspelled(first)?.to_string());
     Some(Alternatives {
         message: format!(

@@ -44,12 +44,14 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
     if !history.workload_assumed {
         return None;
     }
+
     let expected = ExpectedForms::new(workload, history);
     let Finding { what, example, remainder } = in_arguments(history, &expected)
         .or_else(|| for_nothing(history))
         .or_else(|| in_write_steps(history, &expected))
         .or_else(|| in_rows(history))
         .or_else(|| in_answers(history, &expected))?;
+
     let name = workload.name();
     let is_pair =
         |operation: &Operation| operation.input.as_array().is_some_and(|pair| pair.len() == 2);
@@ -61,6 +63,7 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
         format!("record the operations as `harness help histories` shows them for `{name}`"),
         format!("`--workload {name}` if the system really gave these answers (then it is invalid)"),
     ]);
+
     let message = format!(
         "{what}; that may be the notation of the recorder, and the workload `{name}` is only a guess"
     );
@@ -233,11 +236,13 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
             *has_fitting_answer.entry(expected.function(operation)).or_default() |= fits;
         }
     }
+
     let is_in_other_notation = |operation: &Operation| {
         has_fitting_answer.get(expected.function(operation)) == Some(&false)
             && expected.fits(operation).is_some()
     };
     let example = history.operations.iter().find(|operation| is_in_other_notation(operation))?;
+
     let mut remainder = Some(history.clone());
     for (f, any_fits) in &has_fitting_answer {
         if *any_fits {
@@ -248,6 +253,7 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
         };
         remainder = remainder.and_then(|rest| without_doubtful(rest, f, expected, &is_doubtful));
     }
+
     let f = expected.function(example);
     let what = format!("no answer of `{f}` has the expected form, {}", expected.describe(f));
     Some(Finding { what, example, remainder })

@@ -25,6 +25,8 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
     let put = Ok("txn", r#"[["w",1,1]]"#, "null");
     let read = r#"[["r",1,null]]"#;
     let steps = Ok("send", r#"[["send",1,1]]"#, r#"[["send",1,[0,1]]]"#);
+
+    // A row has an operation that comes first, and then a call with an answer in an odd and in the usual form.
     for (workload, first, f, input, odd, usual) in [
         ("register", write, "read", "null", r#"{"value":1}"#, "7"),
         ("register", write, "read", "null", r#""1""#, "1"),
@@ -121,8 +123,10 @@ fn a_counter_may_answer_with_a_row_and_an_acquire_with_its_argument() {
 fn arguments_may_name_keys() {
     let writes = [Ok("write", "[1,5]", "null"), Ok("write", "[2,6]", "null")];
     for (rest, is_keyed) in [
+        // Each argument begins with what looks like a key.
         ([Ok("read", "1", "[1,5]"), Ok("read", "2", "[2,6]")], true),
         ([Ok("cas", "[1,[5,7]]", "[1,[5,7]]"), Ok("cas", "[2,[6,7]]", "[2,[6,7]]")], true),
+        // These reads name no key, so the pairs may be values.
         ([Ok("read", "null", "[1,5]"), Ok("read", "null", "[2,6]")], false),
         ([Ok("read", "[1,5]", "[1,5]"), Ok("read", "[2,6]", "[2,6]")], false),
     ] {
@@ -138,6 +142,7 @@ fn a_misspelled_mismatch_matters_only_if_it_hides_a_violation() {
         *error = Some(spelling.into());
         misspelled_mismatches(by_name("kv").expect("listed"), &history, &options()).is_some()
     };
+
     for spelling in ["Mismatch", "MISMATCH", ":mismatch", "cas_mismatch", "mismatch: found 4"] {
         assert!(hidden("[3,5]", spelling) && !hidden("[4,5]", spelling), "{spelling}");
     }

@@ -24,12 +24,14 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
         .iter()
         .rfind(|operation| operation.f == "read")
         .map(|operation| operation.index);
+
     for operation in &history.operations {
         let Some((answer, _)) = answer_and_end(operation) else { continue };
         let mut add = |object: String, pointer, value| {
             let part = AnswerPart { operation, pointer, value };
             objects.entry((&operation.key, object)).or_default().push(part);
         };
+
         let is_whole = match source {
             AnswerSource::Whole(f) => operation.f == f,
             AnswerSource::Items(f) => operation.f == f && !answer.is_null(),
@@ -38,6 +40,7 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
             }
             AnswerSource::Fields(_) | AnswerSource::Transactions => false,
         };
+
         if is_whole {
             let no_name = String::new();
             let root_pointer = String::new();
@@ -56,5 +59,6 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
             }
         }
     }
+
     objects.into_values().collect()
 }

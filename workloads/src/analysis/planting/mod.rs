@@ -54,11 +54,13 @@ pub fn plant_violations(
         _ => properties.violations,
     };
     let kinds: Vec<_> = violations.iter().copied().map(edits::kind).collect();
+
     let objects = answers::by_object(history, properties.answers);
     let mut locations: Vec<EditLocation<'_>> = Vec::new();
     for answers in &objects {
         locations.extend((0..answers.len()).map(|at| EditLocation { history, answers, at }));
     }
+
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     // The kinds take turns. A kind drops out when no new violation is found for it.
@@ -69,6 +71,7 @@ pub fn plant_violations(
         if planted.len() as u64 == PLANTED_VIOLATIONS || (options.stop)() {
             break;
         }
+
         let (_, plant) = kinds[kind];
         let drawn = (0..ATTEMPTS).find_map(|_| {
             let location = locations.get(random.below(locations.len() as u64) as usize)?;
@@ -78,11 +81,13 @@ pub fn plant_violations(
             (!planted.contains(&identity)).then_some((identity, edits))
         });
         let Some((identity, edits)) = drawn else { continue };
+
         planted.push(identity);
         counts[kind].planted += 1;
         counts[kind].caught += u64::from(is_caught(workload, history, edits, options));
         turns.push_back(kind);
     }
+
     counts
 }
 

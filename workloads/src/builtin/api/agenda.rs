@@ -173,6 +173,7 @@ impl Agenda {
         let mut changed =
             Vec::from_iter(disputed.keys().filter(has_changed).map(|position| &objects[*position]));
         changed.sort_by_key(|object| object.requests.len());
+
         let control = |object: &ObjectRecord| {
             let name = object.name.replacen('o', CONTROL_PREFIX, 1);
             let mut requests = Vec::new();
@@ -188,6 +189,7 @@ impl Agenda {
             }
             requests
         };
+
         changed.into_iter().take(CONTROLS).map(control).collect()
     }
 
@@ -221,6 +223,7 @@ impl Agenda {
         if !self.tracker.is_calm() {
             return None;
         }
+
         let is_due = |position: &&usize| {
             let Some(&asked) = own.last_asked.get(position) else { return true };
             let age = between(self.tracker.objects[**position].still_since, asked);
@@ -228,11 +231,14 @@ impl Agenda {
             between(asked, now) >= age.min(until_limit).max(LEAST_INTERVAL)
         };
         let due = self.tracker.disputed.keys().filter(is_due);
+        // An object that was never asked for has `None`, and so comes first.
         let longest_due = due.min_by_key(|position| own.last_asked.get(position));
+
         let is_turn_of_unread = own.has_read_dispute && !own.unread.is_empty();
         let disputed = if is_turn_of_unread { None } else { longest_due };
         own.has_read_dispute = disputed.is_some();
         let position = *disputed.or(own.unread.last())?;
+
         let kind = &self.tracker.objects[position].kind;
         if own.known_kinds.insert(kind.clone()) {
             let invocation = offer::read(kind, UNTOUCHED);
@@ -290,6 +296,7 @@ impl Agenda {
         if !disputed.contains_key(&position) || object.read_in != *period {
             return None;
         }
+
         let shows_later_object = |node: &NodeId| {
             let newest = newest_shown.get(node).map(|newest| &objects[*newest]);
             newest.is_some_and(|newest| newest.begun > object.still_since)
@@ -297,6 +304,7 @@ impl Agenda {
         if object.latest.readings().all(|reading| shows_later_object(&reading.node)) {
             return Some(object.still_since);
         }
+
         let is_behind = |node: &NodeId| {
             let newest = newest_shown.get(node);
             let has_passed_object =
@@ -308,6 +316,7 @@ impl Agenda {
         {
             return None;
         }
+
         self.work_ended.map(|ended| ended.max(object.still_since))
     }
 }

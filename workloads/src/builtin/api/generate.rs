@@ -85,6 +85,7 @@ impl Generator for ApiGenerator {
                     .extend(offered.requests.keys().map(|name| (kind.clone(), name.clone())));
             }
         }
+
         let Some(mut object) = self.in_flight.remove(&caller.worker) else { return };
         match completion {
             // Less can be proved about this object now, so further requests go to others.
@@ -101,6 +102,7 @@ impl Generator for ApiGenerator {
                 }
             }
         }
+
         if object.steps.is_empty() {
             for name in object.accepted {
                 self.untried.remove(&(object.kind.clone(), name));
@@ -134,10 +136,12 @@ fn draw_script(offer: &Offer, untried: &BTreeSet<(String, String)>, random: &mut
     kinds.retain(|(name, _)| preferred.is_none_or(|(kind, _)| kind == *name));
     let (name, kind) = kinds[random.weighted(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
     let mut subset = draw_subset(kind, random);
+
     let bound = LENGTHS[random.below(LENGTHS.len() as u64) as usize];
     let length = bound - random.below(bound / 2 + 1);
     let create = kind.create.as_ref().map(|template| (CREATE, template));
     let mut templates: Vec<(&str, &Template)> = Vec::from_iter(create);
+
     // A third of the objects are dropped after some request. Unless that is their last, they are created again.
     let dropped_after = 1 + random.below(length * 3);
     for number in 1..=length {
@@ -153,9 +157,11 @@ fn draw_script(offer: &Offer, untried: &BTreeSet<(String, String)>, random: &mut
             subset = draw_subset(kind, random);
         }
     }
+
     if let Some((_, request)) = preferred.filter(|_| dropped_after != length) {
         templates.push((request, &kind.requests[request]));
     }
+
     let mut choose = |size: usize| random.below(size as u64) as usize;
     let steps = templates.iter().map(|(name, template)| template.step(name, &mut choose));
     Script { kind: name.clone(), steps: steps.collect() }

@@ -65,9 +65,11 @@ pub(super) fn excerpt(history: &History, name: &str) -> History {
         .flat_map(|object| &object.later_objects);
     let mut names = BTreeSet::from_iter(later.map(|position| objects[*position].name.as_str()));
     names.insert(name);
+
     let mut part =
         select(history, |operation| operation.key.as_deref().is_none_or(|key| names.contains(key)));
     part.nemesis.clone_from(&history.nemesis);
+
     for operation in part.operations.iter_mut().filter(|operation| operation.f == OFFER) {
         let Outcome::Ok { value: Value::Object(kinds), .. } = &mut operation.outcome else {
             continue;
@@ -81,6 +83,7 @@ pub(super) fn excerpt(history: &History, name: &str) -> History {
             offered["ignore"] = ignored.into();
         }
     }
+
     part
 }
 
@@ -103,11 +106,13 @@ pub(super) fn judge(history: &History) -> Result<Examination, DecodeError> {
             Offer::parse(answer).map_err(|why| DecodeError::new(operation, why))?;
         }
     }
+
     let tracker = track(history);
     let differences = differences_in(&tracker, history);
     if differences.is_empty() {
         return Ok(verdict_without_proof(&tracker).into());
     }
+
     let signatures = Vec::from_iter(tracker.proofs.into_keys());
     let message = format!("states differ at {}", listed(&signatures));
     let (objects, violations): (Vec<_>, Vec<_>) =
@@ -150,6 +155,7 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
             _ => format!("the state of {name} is not JSON; the clients' log may show the answer"),
         });
     }
+
     if let Some((position, signatures)) = tracker.disputed.first_key_value() {
         return WorkloadVerdict::Unknown(format!(
             "{} differs at {}, but was not seen to stay so for the recovery limit; if a field keeps changing, ignore it",
@@ -157,6 +163,7 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
             listed(&Vec::from_iter(signatures.iter().cloned())),
         ));
     }
+
     if let Some(Proof { object, dispute, .. }) = tracker.doubts.values().next() {
         let object = &tracker.objects[*object];
         let cause = if object.has_unknown_outcome {
@@ -169,11 +176,13 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
             "in {name}, {contrast}; {cause} may explain that"
         ));
     }
+
     let objects = pluralized(tracker.objects.len(), "object");
     let evidence = Evidence::of(tracker);
     if let Some(lack) = lack(&evidence, tracker) {
         return WorkloadVerdict::Unknown(format!("{objects}, but {lack}"));
     }
+
     let (compared, accepted) = evidence.request_counts();
     WorkloadVerdict::Valid(format!(
         "no difference in {objects}, {} of them compared across a fault, with {compared} of {accepted} accepted requests",
@@ -284,6 +293,7 @@ fn difference(
     let rules = &tracker.rules[&object.kind];
     let commands = Vec::from_iter(requests.iter().map(|request| command(request).to_owned()));
     let show = tracker.offer.0.get(&object.kind).and_then(|kind| kind.show.as_ref());
+
     let first_sign = object.first_sign(&proof.dispute, rules);
     let sentence = format!(
         "After {} to {} {}{}, {}.",
@@ -293,6 +303,7 @@ fn difference(
         faults(proof, first_sign, history),
         contrast(&proof.dispute),
     );
+
     let Dispute { readings, since, paths, .. } = &proof.dispute;
     let seconds = readings[1].invoked.0.saturating_sub(since.0) as f64 / 1e9;
     let mut sentences = vec![

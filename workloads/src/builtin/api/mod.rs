@@ -151,6 +151,7 @@ async fn perform(
             Err(error) => return completion_of_error(error),
         }
     }
+
     let is_read = invocation.f == READ;
     let unreadable = |code: &str| Completion::Ok(json!({ UNREADABLE: code }));
     match client.request(&invocation, deadline).await {

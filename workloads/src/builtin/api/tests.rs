@@ -71,6 +71,7 @@ fn history(words: &str) -> History {
     recording.call(NODES[0], &offer::read("bag", "o0"), Kind::Ok, json!({"id": "o0"}));
     let add = Invocation::on_key(REQUEST, "o1", json!({"kind": "bag", "name": "add"}));
     let mut object = "o1".to_owned();
+
     for word in words.replace("kill", "start end").split(' ') {
         match word {
             "add" => recording.call(NODES[0], &add, Kind::Ok, Value::Null),
@@ -116,31 +117,44 @@ fn history(words: &str) -> History {
             }
         }
     }
+
     recording.history()
 }
 
 #[test]
 fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
     for (words, verdict, text) in [
+        // The state before the kill is the baseline. Only a final read proves that a difference lasts.
         ("add n1=2 kill n1=2", Valid, r#"["bag create","bag drop","bag sort"]"#),
         (r#"add n1={"n":2} kill n1!{"n":3}"#, Invalid, "(kill n1), `/n` went from 2 to 3 on n1"),
         ("add n1=2 kill n1=3", Unknown, "was not seen to stay so"),
+        // The difference passes, and `2.0` equals `2`.
         ("add n1=2 kill n1=1 n1=2.0", Valid, ""),
+        // Nothing is compared: no fault comes, the fault never ends, or the state is null.
         ("add n1=2 n1=2", Unknown, "before a fault and compared after it"),
         ("add n1=2 start n1!3", Unknown, "before a fault"),
         ("add n1=null kill n1=null", Unknown, "before a fault"),
+        // The state shows no more than an untouched object does.
         (r#"add n1={"id":"o1","seen":1} kill n1={"id":"o1"}"#, Unknown, "all alike"),
+        // The only request was rejected.
         ("no n1=2 kill n1=2", Unknown, r#""never_compared",["bag"]"#),
+        // No baseline: a request may still take effect, or the nodes had not agreed before the fault.
         ("add? add n1=2 kill n1!3", Unknown, "before a fault"),
         ("add kill n1=2 kill n1!3", Unknown, "before a fault"),
         ("add n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
         ("add n1=2 n2=1 kill n1=2 n2!2 n1!2", Unknown, "before a fault"),
+        // A node that redirects need not show the state.
         ("add n1=2 n2= kill n1= n2!1", Invalid, "went from 2 to 1 on n2"),
+        // Nodes must agree at the end, even without a baseline.
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
         ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
+        // Neither read was repeated after the other.
         ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
+        // The offer ignores `seen`.
         (r#"add n1=[{"seen":1},2] kill n1![{"seen":2},2]"#, Valid, ""),
+        // The values under `must_agree` are compared with each other.
         (r#"add n1!{"must_agree":{"g":{"x":[1],"y":[]}}}"#, Invalid, "`/must_agree/g/y` is []"),
+        // A state that is too large cannot be compared.
         (r#"add n1=2 kill n1=2 n1={"$unreadable":"state-too-large"}"#, Unknown, "64 KiB"),
     ] {
         expect(words, verdict, text);
@@ -157,15 +171,18 @@ fn expect(words: &str, verdict: checker::Verdict, text: &str) {
 #[test]
 fn a_baseline_is_taken_once_the_state_has_settled_in_any_calm_period() {
     for (words, verdict, text) in [
+        // After a late change, a baseline needs a later object on each node, and more time than the change took.
         ("add n1=1 n1=2 kill n1!3", Unknown, "changes showed late at bag /"),
         ("add n1=1 later n1=2 wait wait n1=2 kill n1!1", Invalid, "went from 2 to 1"),
         ("add n1=1 later n1=2 wait wait n1=2 kill n1=2", Valid, r#""shown_late",["bag /"]"#),
         ("add n1=1 wait n1=1 later n1=2 wait n1=2 kill n1!3", Unknown, "showed late"),
         ("add n1=1 n1=2 wait wait n1=2 kill n1!3", Unknown, "showed late"),
+        // A baseline can also be taken between faults, if the state rests there for a while.
         ("add kill later n1=2 wait n1=2 kill n1!3", Invalid, "went from 2 to 3"),
         ("add kill later n1=2 start wait end later n1=2 kill n1!3", Unknown, "before a fault"),
         ("add kill later n1=1 n1=2 wait n1=2 kill n1=2", Valid, ""),
         ("add kill later n1=2 n2=1 wait n1=2 n2=1 kill n1=3 n2!3 n1!3", Unknown, "before a fault"),
+        // A request of unknown outcome may still take effect.
         ("add add? later n1=2 wait n1=2 kill n1!3", Unknown, "before a fault"),
         ("add add? later n1=2 kill later wait n1=2 kill n1=2", Valid, ""),
         (
@@ -224,10 +241,13 @@ fn only_a_field_that_keeps_changing_is_left_out() {
         Unknown,
         r#""self_changing",[]"#,
     );
+
     let both = r#"new n1={"n":1} kill n1={"n":1} first n1={"n":1}"#;
     expect(&format!("add sort later {} {both}", ticks(6, n)), Unknown, "keep changing: bag /t");
+
     // A backlog explains any number of changes.
     expect(&format!(r#"add {} kill n1!{{"n":1}}"#, ticks(6, n)), Unknown, r#""self_changing",[]"#);
+
     expect(
         &format!(r#"add later {} kill n1={{"t":0}}"#, ticks(6, "")),
         Unknown,
@@ -282,6 +302,7 @@ fn a_request_that_has_had_no_effect_is_preferred() {
     let caller = Caller { worker: 0, reads_only: false };
     let mut generator = generator(1, Vec::new());
     let mut rare = BTreeSet::new();
+
     for _ in 0..2000 {
         let request = generator.next(&caller);
         if request.value["kind"] == "rare" {
@@ -316,6 +337,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
     let mut agenda = Agenda::new(&Header::new(NAME), &NODES, limit, seed);
     let mut recording = Recording::default();
     let mut applied_at = BTreeMap::<_, Vec<u64>>::new();
+
     for tick in 1..600 {
         let seen = recording.events.len();
         recording.now.0 += TICK.as_nanos() as u64;
@@ -324,6 +346,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
             160 => recording.fault("end"),
             _ => {}
         }
+
         if tick < 500 {
             let caller = Caller { worker: 0, reads_only: false };
             let request = generator.next(&caller);
@@ -341,6 +364,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
                 applied_at.entry((node, request.key.clone())).or_default().push(tick + delay + lag);
             }
         }
+
         for node in NODES {
             let due = agenda.due_read(node, recording.now);
             let due = due.or_else(|| agenda.watching_read(node, recording.now));
@@ -355,6 +379,7 @@ fn simulate(seed: u64, lag: u64, skipped: &str) -> History {
             let state = (count > 0).then(|| json!({"count": count, "now": tick}));
             recording.call(node, &read.invocation, Kind::Ok, json!(state));
         }
+
         recording.events[seen..].iter().for_each(|event| agenda.add(event));
     }
     recording.history()

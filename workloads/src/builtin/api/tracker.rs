@@ -120,6 +120,7 @@ impl ObjectTracker {
                 let kind = invocation.value["kind"].as_str()?;
                 self.untouched.insert(kind.to_owned(), event.value.clone());
             }
+
             let position = *self.positions.get(name)?;
             if event.f == REQUEST {
                 self.complete_request(position, &open, event);
@@ -182,6 +183,7 @@ impl ObjectTracker {
             self.unreadable.get_or_insert((position, error.to_owned()));
             return;
         }
+
         let OpenOperation { invocation, period, newest_shown } = open;
         let object = &self.objects[position];
         let Some(rests_since) = object.rests_since.filter(|since| *since <= invocation.time) else {
@@ -191,6 +193,7 @@ impl ObjectTracker {
         else {
             return;
         };
+
         if end.kind == Kind::Fail && end.error.as_deref().is_some_and(is_redirect) {
             self.objects[position].add_redirect(node, *period);
         } else if end.kind == Kind::Ok {
@@ -212,6 +215,7 @@ impl ObjectTracker {
         } else {
             return;
         }
+
         let object = &mut self.objects[position];
         object.settle(self.nodes.len(), &self.rules[&object.kind]);
         self.compare(position);
@@ -225,10 +229,12 @@ impl ObjectTracker {
         {
             return;
         }
+
         let answering = object.latest.readings().count();
         let busy_for = between(object.begun, object.rests_since.unwrap_or_default());
         let rules = self.rules.entry(object.kind.clone()).or_default();
         let known = (rules.self_changing.len(), rules.late.clone(), self.proofs.len());
+
         rules.self_changing.extend(object.changes.self_changing(answering, busy_for));
         for (pattern, lateness) in object.changes.late(answering) {
             let longest = rules.late.entry(pattern).or_default();
@@ -236,6 +242,7 @@ impl ObjectTracker {
         }
         let changing = &rules.self_changing;
         rules.late.retain(|pattern, _| !changing.iter().any(|field| is_within(pattern, field)));
+
         let is_hasty = |(_, proof): &(String, Proof)| {
             self.objects[proof.object].kind == object.kind && proof.dispute.is_hasty(rules)
         };
@@ -243,6 +250,7 @@ impl ObjectTracker {
         let (hasty, sound): (BTreeMap<_, _>, _) = proofs.partition(is_hasty);
         self.proofs = sound;
         self.doubts.extend(hasty);
+
         let affected = if (rules.self_changing.len(), self.proofs.len()) != (known.0, known.2) {
             Vec::from_iter(0..self.objects.len())
         } else if rules.late != known.1 {
@@ -250,6 +258,7 @@ impl ObjectTracker {
         } else {
             return;
         };
+
         for position in affected {
             self.compare(position);
         }
@@ -273,6 +282,7 @@ impl ObjectTracker {
         let found = self.disputes(position);
         let object = &self.objects[position];
         let rules = self.rules.entry(object.kind.clone()).or_default();
+
         let mut disputes = BTreeMap::new();
         for dispute in found {
             let pattern = rules.pattern(&dispute.paths[0]);
@@ -282,6 +292,7 @@ impl ObjectTracker {
                 disputes.entry(signature(&object.kind, &pattern)).or_insert(dispute);
             }
         }
+
         self.disputed.remove(&position);
         for (signature, dispute) in disputes {
             let is_doubt = object.is_doubtful(&dispute, rules);

@@ -34,6 +34,7 @@ pub(super) fn describe<'a>(
             texts.push(format!("{account} from {before} to {now}"));
         }
     }
+
     if !right.balances.keys().eq(wrong.balances.keys()) || texts.len() > ACCOUNTS_LIMIT {
         return (Vec::new(), Vec::new());
     }

@@ -69,9 +69,11 @@ pub(super) async fn perform(
         let entries = store::read(store, &ACCOUNTS.map(str::to_owned)).await?;
         return Ok(ACCOUNTS.into_iter().zip(balances(&entries)?).collect());
     }
+
     let input = &invocation.value;
     let keys: [String; 2] = [store::argument(&input["from"])?, store::argument(&input["to"])?];
     let amount: i64 = store::argument(&input["amount"])?;
+
     let (entries, guards) = store::read_for_update(store, &keys).await?;
     let before = balances(&entries)?;
     let from_balance = before[0];
@@ -79,6 +81,7 @@ pub(super) async fn perform(
     if from_balance < amount && !allows_overdraft {
         return Err(ClientError::definite("insufficient-funds", "insufficient funds"));
     }
+
     let after = [from_balance.saturating_sub(amount), to_balance.saturating_add(amount)];
     let writes =
         keys.into_iter().zip(after).map(|(key, sum)| StoreStep::Write(key, sum.to_string()));

@@ -167,6 +167,7 @@ impl Workload for Bank {
         let are_lists = reads::are_lists(&history.operations);
         let mut reads = Vec::new();
         let mut turnover = Turnovers::new();
+
         for operation in &history.operations {
             match operation.f.as_str() {
                 "transfer" => add_transfer(&mut turnover, operation)?,
@@ -189,6 +190,7 @@ impl Workload for Bank {
                 }
             }
         }
+
         Ok(impossible
             .and(self.verdict(&reads, initial.as_ref(), &turnover, &history.operations))
             .into())
@@ -270,13 +272,16 @@ impl Bank {
             initial.map(required_accounts),
         );
         findings.extend(wrong_accounts(&by_accounts, initial));
+
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
         let by_total = compare_reads(&by_accounts.right, &|read| read.total(), total);
         findings.extend(wrong_total(&by_total, total, operations));
+
         if self == Self::Covered {
             findings.extend(find_negative_balance(&all));
         }
+
         if !findings.is_empty() {
             return WorkloadVerdict::Invalid(findings);
         }
@@ -297,6 +302,7 @@ impl Bank {
         let is_used =
             |name: &String| turnover.get(name).is_some_and(|account| account.is_acknowledged);
         let shows_used = |read: &Read<'_>| read.is_positional || read.balances.keys().any(is_used);
+
         let count = pluralized(reads.len(), "read");
         if !reads.is_empty() && !reads.iter().any(shows_money) {
             WorkloadVerdict::Unknown(
@@ -334,6 +340,7 @@ fn optional_accounts<'a>(
     let first = states().next();
     let have_same_accounts =
         states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
+
     // A system that was given every account, and shows empty ones, has no reason to leave one out.
     let is_initial = |name: &String| initial.is_some_and(|initial| initial.contains_key(name));
     let initial_lists_all = initial.is_some()
@@ -343,6 +350,7 @@ fn optional_accounts<'a>(
     if have_same_accounts || (initial_lists_all && shows_empty) {
         return BTreeSet::new();
     }
+
     // An account can reach 0 if its transfers move at least as much as a balance that it had.
     let mut optional = BTreeSet::new();
     for (name, balance) in states().flatten() {
@@ -418,6 +426,7 @@ fn wrong_accounts(
     let names = |balances: &Balances| {
         truncated(balances.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
     };
+
     let found = if let Some(initial) = initial {
         let (seen, expected) = (names(&read.balances), names(initial));
         let sentence = format!("{} saw the accounts {seen}, not {expected}.", read.reader());
@@ -435,6 +444,7 @@ fn wrong_accounts(
         );
         finding(Rule::WrongAccounts, point, Some(other), sentence, Vec::new())
     };
+
     let count = pluralized(reads.wrong.len(), "read");
     Some(PromiseViolation {
         message: format!("{count} without some account, or with an unknown one"),

@@ -62,6 +62,7 @@ fn an_account_that_transfers_may_have_emptied_need_not_be_shown() {
 #[test]
 fn other_accounts_neither_appear_nor_vanish() {
     let back = Ok("transfer", r#"{"from":2,"to":1,"amount":5}"#, "null");
+    // The first answer has an unknown account, and the second lacks one that cannot be empty.
     for answer in [r#"{"1":10,"2":10,"8":0}"#, r#"{"2":20}"#] {
         let judged = judge("bank", &[FIRST, TRANSFER, back, Ok("read", "null", answer)]);
         assert!(judged.starts_with("invalid: 1 read without some account"), "{judged}");

@@ -69,6 +69,7 @@ impl GrowingSet {
         let mut impossible = ImpossibleAnswers::default();
         let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));
         seen.initial.extend(elements(initial).map_err(refuse)?);
+
         for operation in operations {
             match self.step(operation)? {
                 SetOperation::Add(element) => seen.adds.entry(element).or_default().push(operation),
@@ -92,6 +93,7 @@ impl GrowingSet {
                 }
             }
         }
+
         Ok(impossible.and(seen.verdict()))
     }
 
@@ -278,6 +280,7 @@ impl SetHistory<'_> {
         if !wrong.is_empty() {
             return WorkloadVerdict::Invalid(wrong);
         }
+
         let final_reads = self.reads.iter().filter(|read| read.last).count();
         let kept = pluralized(lost.acknowledged, "acknowledged element");
         match (final_reads, lost.acknowledged, self.final_read_nodes.unanswered()) {
@@ -345,6 +348,7 @@ impl SetHistory<'_> {
                 kept.iter().filter(|add| !shown.contains(add.element)).map(|add| add.end).min()?;
             read.operation.start.checked_sub(oldest)
         };
+
         let due = match shown_by {
             Some(read) => read.end.max(add.end),
             None => add.end.map(|end| {
@@ -419,6 +423,7 @@ impl SetHistory<'_> {
         // judged alone.
         let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
         let proof = Vec::from_iter(adds.copied().chain([read.operation]));
+
         let add = self.adds.get(unexplained).and_then(|adds| adds.first().copied());
         let (rule, why, advice) = match self.adds.get(unexplained) {
             None => (Rule::NeverAdded, "which no client added", None),
@@ -429,6 +434,7 @@ impl SetHistory<'_> {
                 _ => (Rule::AddedLater, "which was added only later", None),
             },
         };
+
         let unexplained = truncated(unexplained.to_string());
         let sentence =
             format!("The read of {} shows {unexplained}, {why}.", process_and_node(read.operation));
@@ -454,6 +460,7 @@ fn loss(
         1 => format!("{element} is"),
         more => format!("{element} and {} more are", more - 1),
     };
+
     let sentence = format!(
         "{} added {element} and the add was acknowledged; the final read of {} does not show it.",
         process_and_node(add),

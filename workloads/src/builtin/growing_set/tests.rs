@@ -17,18 +17,22 @@ fn what_was_acknowledged_is_there_at_the_end() {
     ];
     let right = "valid: 2 acknowledged elements, none missing from 2 final reads []";
     assert_eq!(judge("g-set", &stale), right);
+
     let mut lost = stale.to_vec();
     lost.push(Ok("read", "\"final\"", "[4]"));
     let said = "invalid: 1 is lost: acknowledged, but missing at the end [0, 16] \
                 c0 on n1 added 1 and the add was acknowledged; the final read of c8 on n1 \
                 does not show it.";
     assert_eq!(judge("g-set", &lost), said);
+
     let unread = "unknown: no final read was answered, so lost elements cannot be detected []";
     assert_eq!(judge("g-set", &stale[..6]), unread);
+
     let mut silent = stale.to_vec();
     silent.push(On("n3", "read", "\"final\""));
     let said = "unknown: the contents of n3 are unknown: no final read was answered there []";
     assert_eq!(judge("g-set", &silent), said);
+
     let nothing = [Fail("add", "1"), Ok("read", "\"final\"", "[]")];
     assert_eq!(judge("g-set", &nothing), "unknown: no add was acknowledged []");
 }
@@ -52,6 +56,7 @@ fn nothing_comes_from_nowhere() {
         let judged = judge("broadcast", &lines);
         assert!(judged.starts_with(&format!("invalid: {said}")), "{judged}");
     }
+
     assert!(history_of("broadcast", &[Ok("add", "1", "1")]).is_err());
     assert!(history_of("broadcast", &[Ok("add", "1", "1")]).is_err());
     let late = [Fail("broadcast", "7"), Ok("broadcast", "7", "7"), Ok("read", "null", "[7]")];
@@ -70,6 +75,7 @@ fn an_impossible_answer_is_a_violation_and_hides_no_other() {
                 impossible [0, 4] c0 on n1 added 1 and the add was acknowledged; the final \
                 read of c2 on n1 does not show it. [2] read → 3 (c1 → n1) is not a list.";
     assert_eq!(judge("g-set", &lines), said);
+
     let whole = [
         Ok("broadcast", "1", r#"{"type":"broadcast_ok"}"#),
         Ok("read", "\"final\"", r#"{"type":"read_ok","messages":[1]}"#),

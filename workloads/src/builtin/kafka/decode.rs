@@ -129,6 +129,7 @@ impl<'a> LogHistory<'a> {
             offsets(&operation.input)
                 .ok_or_else(|| format!("`{}` needs {{log: offset}}", operation.f))
         };
+
         match operation.f.as_str() {
             "send" => return self.add_send(operation, names.of_send(operation)),
             "poll" => {

@@ -147,6 +147,7 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
 async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value, ClientError> {
     let input = &invocation.value;
     let offset_key = |log: &String| format!("{log}/committed");
+
     let mut answer = json!({});
     match invocation.f {
         "send" => {

@@ -338,6 +338,7 @@ fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
             if has_source(log, placement, isolated) {
                 continue;
             }
+
             let advice = send.and_then(explain_failure);
             let why = advice.as_deref().unwrap_or("No client had sent that.");
             proof.push(placement.by);

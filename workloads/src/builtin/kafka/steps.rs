@@ -157,12 +157,14 @@ impl<'a> StepReader<'a> {
             self.first_unanswered.get_or_insert(by.start);
             return self.forget_position(by);
         };
+
         let consumer = self.consumers.entry(by.process).or_default();
         let rebalanced = result.and_then(|step| step[2]["rebalanced"].as_array());
         if rebalanced.is_some() {
             consumer.is_subscribed = true;
             consumer.rewind = None;
         }
+
         for (name, messages) in logs {
             if rebalanced
                 .is_some_and(|rebalanced| rebalanced.iter().any(|log| log_name(log) == name))
@@ -172,6 +174,7 @@ impl<'a> StepReader<'a> {
                 self.history.log(name).polls.extend(messages.into_iter().map(alone));
                 continue;
             }
+
             let Some(last) = messages.last() else { continue };
             let previous = consumer.positions.insert(name, (last.offset.saturating_add(1), by));
             // The offset at which this poll starts, and the operation that left the consumer there.

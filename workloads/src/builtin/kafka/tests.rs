@@ -49,6 +49,7 @@ fn the_committed_offset_may_lag_but_not_skip() {
 
 #[test]
 fn only_the_sends_of_one_client_are_ordered() {
+    // The later send gets the smaller offset.
     for (client, expected) in [(1, "invalid: the sends of a client"), (2, "unknown")] {
         let verdict =
             judge_at("kafka", &[(1, "send", "1", "5", 0, 1), (client, "send", "2", "4", 2, 3)]);
@@ -94,16 +95,20 @@ fn the_start_of_a_poll_is_inferred_in_jepsens_notation() {
     let assign = ("assign", "[7]", "[7]");
     let subscribe = ("subscribe", "[7]", "[7]");
     let rewind = ("assign", r#"{"from-beginning":[7]}"#, "[7]");
+
     for (rest, expected) in [
         (&[assign, all, poll(r#"[["poll",{}]]"#)][..], "valid: 3 messages"),
+        // After an assign or in a subscription, a poll may start anywhere.
         (&[all, assign, last], "valid"),
         (&[subscribe, all, first, last], "valid"),
         (&[first], "unknown: no poll returned 2 acknowledged"),
+        // Otherwise a poll continues where the last one ended, or at 0 after a rewind.
         (&[all, last], "invalid: a poll went back"),
         (&[all, assign, first, last], "invalid: a poll skipped"),
         (&[all, rewind, last], "invalid: a poll skipped"),
         (&[first, assign, last], "invalid: a poll skipped"),
         (&[poll(r#"[["poll",{"7":[[0,11]]}]]"#)], "invalid: an offset has two messages"),
+        // A message of another log, or one without an offset, must be polled too.
         (
             &[all, ("send", r#"[["send",8,1]]"#, r#"[["send",8,[0,1]]]"#)],
             "unknown: no poll returned 1",
@@ -150,8 +155,11 @@ fn the_quotes_of_a_key_count_only_if_they_tell_logs_apart() {
 #[test]
 fn a_rebalance_excuses_the_order_of_its_logs_but_no_loss() {
     for (answer, expected) in [
+        // A rebalance allows a step back.
         (r#"[["poll",{"7":[[0,10],[3,12],[0,10],[1,11]]},{"rebalanced":[7]}]]"#, "valid"),
+        // Another log was rebalanced.
         (r#"[["poll",{"7":[[0,10],[0,10]]},{"rebalanced":[8]}]]"#, "invalid: a poll went back"),
+        // No poll returns offset 1.
         (r#"[["poll",{"7":[[0,10],[3,12]]},{"rebalanced":[7]}]]"#, "invalid: a poll skipped"),
     ] {
         let verdict = judge_steps(&[("poll", r#"[["poll"]]"#, answer)]);
@@ -172,6 +180,7 @@ fn a_poll_may_leave_out_an_aborted_message_that_another_has_shown() {
     let mut history = history("kafka", &lines);
     // The last poll continues after the assign.
     history.operations[4].process = history.operations[2].process;
+
     let judged = super::Kafka.judge(&history, &options()).unwrap();
     assert_eq!(
         Vec::from_iter(judged.violations.iter().map(|found| found.by)),
@@ -183,7 +192,9 @@ fn a_poll_may_leave_out_an_aborted_message_that_another_has_shown() {
 fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
     let both = r#"[["send",7,10],["send",8,20]]"#;
     for (send, committed) in [
+        // The transaction may have committed.
         (Info("send", both), Verdict::Unknown),
+        // The transaction aborted, so a committed read must not show its message.
         (Fail("send", both), Verdict::Invalid),
         (Fail("send", r#"[["send",7,10]]"#), Verdict::Invalid),
     ] {

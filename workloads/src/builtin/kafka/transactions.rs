@@ -125,6 +125,7 @@ pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
         .filter(|writer| is_transaction(writer))
         .map(|writer| (writer.index, writer))
         .collect();
+
     while let Some((index, root)) = unvisited.pop_first() {
         let mut path = vec![PathEntry { index, unexplored: dependencies(history, root) }];
         // The position in `path` of each transaction on it.
@@ -135,6 +136,7 @@ pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
                 path.pop();
                 continue;
             };
+
             if let Some(depth) = depths.get(&writer.index) {
                 let edges = path[*depth..].iter().filter_map(|entry| entry.unexplored.last());
                 return cycle(&Vec::from_iter(edges));
@@ -188,6 +190,7 @@ fn cycle(reads: &[&Dependency<'_>]) -> Option<PromiseViolation> {
         1 => "A transaction polled its own message before it had committed".to_owned(),
         count => format!("{count} transactions polled each other's messages"),
     };
+
     let messages = reads.iter().map(|read| format!("message {}", truncated(read.message.clone())));
     let evidence = FailureEvidence::of_conflict(
         operations.first()?,

@@ -24,6 +24,7 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 .or_insert(Some((token, write)));
         }
     }
+
     // Each observation is a token in force, the guarded value under it, and the operation that showed
     // both. They are popped in the order in which they ended.
     let mut observations: Vec<_> = operations
@@ -33,6 +34,7 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
         })
         .collect();
     observations.sort_by_key(|(.., operation)| Reverse(operation.recorded.end));
+
     // For each lock, the two distinct values observed under the greatest tokens. Two are enough,
     // because at least one of them differs from whatever a read returns.
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
@@ -47,6 +49,7 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
             seen.dedup_by_key(|(_, value, _)| *value);
             seen.truncate(2);
         }
+
         // Only a read of a value with exactly one write can be traced to a token.
         let Some(Some(value)) = value_after(read) else { continue };
         let Some(Some((token, write))) = writes.get(&(read.lock(), value)) else { continue };
@@ -104,6 +107,7 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
             acquires.entry((acquire.lock(), token)).or_insert(acquire.recorded);
         }
     }
+
     operations.iter().find_map(|operation| {
         let lock = operation.lock();
         let token = operation.token_in_force()?;

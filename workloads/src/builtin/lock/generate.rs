@@ -124,6 +124,7 @@ impl Generator for LockGenerator {
         let used_lock_and_token =
             invocation.value["token"].as_u64().map(|token| (lock.to_owned(), token));
         let used_held_token = used_lock_and_token == client.held;
+
         match (invocation.f, completion) {
             ("grant", Completion::Ok(lease)) => {
                 client.lease = Some(lease.clone()).filter(is_lease_id)

@@ -215,6 +215,7 @@ pub(super) async fn perform(
         let problem = || format!("the store gave no lease {}", value_text(lease));
         lease.as_u64().ok_or_else(|| ClientError::definite("malformed", problem()))
     };
+
     Ok(match function.map_err(|problem| ClientError::definite("malformed", problem))? {
         LockFunction::Grant { ttl_ms } => {
             json!(store.grant(ttl_ms.try_into().unwrap_or(u32::MAX)).await?)

@@ -127,6 +127,7 @@ impl<'a> LockHistory<'a> {
                 }
                 _ => Lifetime::default(),
             };
+
             let acquire_end =
                 tenure.creation.and_then(|acquire| acquire.recorded.end).unwrap_or(u64::MAX);
             let first_free_read =
@@ -134,6 +135,7 @@ impl<'a> LockHistory<'a> {
             for evidence in [successor, lease.first_over, self.free.get(first_free_read).copied()] {
                 tenure.record_over(evidence);
             }
+
             successor = first_ended(successor, tenure.creation.or(tenure.last_in_force));
             resolved.push((token, tenure, lease));
         }
@@ -154,6 +156,7 @@ impl<'a> Lifetimes<'a> {
         let lock = self.locks.entry(operation.lock()).or_default();
         let tenures = &mut lock.tenures;
         let leases = &mut self.leases;
+
         // An earlier operation that got the same token or lease, or released the same token.
         let mut twin = None;
         match operation.function {
@@ -193,6 +196,7 @@ impl<'a> Lifetimes<'a> {
                 None => lock.free.push(operation),
             },
         }
+
         let twin = twin?;
         let sentence = format!(
             "Both {} and {} succeeded, but only one of them may.",
@@ -220,11 +224,13 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
             None => violations.extend(lifetimes.record(operation)),
         }
     }
+
     for (id, lease) in &lifetimes.leases {
         let name = format!("lease {id}");
         // A lease is both the lifetime to check and the lease that keeps it alive.
         violations.extend(check_lifetime(&name, lease, lease, operations));
     }
+
     let mut handovers = 0;
     let mut expired = 0;
     let mut overdue = None;
@@ -240,6 +246,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
             }
         }
     }
+
     let last_operation = |found: &PromiseViolation| found.operations.iter().max().copied();
     violations.sort_by_key(last_operation);
     impossible.and(match overdue {
@@ -349,6 +356,7 @@ fn ended_early(
     let over = expiry(lifetime, lease)?;
     let (renewal, ttl_ms) = lease.last_renewal()?;
     let Outcome::Ok { time, .. } = over.recorded.outcome else { return None };
+
     let nanos_since_renewal = time.0.checked_sub(renewal.recorded.invoked.0);
     let guaranteed_ms = ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100;
     let (when, objection) = match nanos_since_renewal.map(|nanos| nanos / NANOS_PER_MS) {
@@ -368,12 +376,14 @@ fn ended_early(
     ];
     let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
     let message = format!("{name} ended before its time");
+
     // A renewal that came after the end is not the change that was lost.
     let changes =
         [Some(renewal), lifetime.creation].into_iter().flatten().map(|change| change.recorded);
     let change = changes
         .filter(|change| change.index < over.recorded.index)
         .max_by_key(|change| change.index);
+
     // A later use of the token does not show how long the lease would last, so it does not narrow the window.
     let evidence = FailureEvidence::of_change(change, None, over.recorded, vec![name.to_owned()]);
     let found = violation(Rule::LeaseEndedEarly, message, &proof, sentences, evidence);

@@ -61,6 +61,7 @@ impl<'a> Explainer<'a> {
             Proof::Cycle(steps) => (Rule::DependencyCycle, &steps[..]),
             _ => (Rule::ForbiddenRead, &[][..]),
         };
+
         let headline = match self.phantom() {
             Some((txn, key)) => self.phantom_headline(txn, key),
             // The first sentence of the first proof names the forbidden read.
@@ -70,6 +71,7 @@ impl<'a> Explainer<'a> {
                 self.shown.len()
             ),
         };
+
         let proof = TransactionProof {
             operations: self.shown.iter().map(|txn| self.describe(*txn)).collect(),
             cycle: if proofs.len() == 1 {
@@ -78,6 +80,7 @@ impl<'a> Explainer<'a> {
                 Vec::new()
             },
         };
+
         let operations = self.shown.iter().map(|txn| self.table.operation(*txn).index).collect();
         let violation = direct_violation(rule.code(), operations, sentences.clone());
         let shown = self.shown.iter().map(|txn| self.table.operation(*txn));
@@ -197,6 +200,7 @@ impl<'a> Explainer<'a> {
             .iter()
             .filter(|step| step.has(row) || step.misses(row));
         let clauses: Vec<String> = steps.map(|step| clause(step, row)).collect();
+
         let failure =
             writers.inserter.and_then(|inserter| explain_failure(self.table.operation(inserter)));
         let objection = match (writers.inserter.map(|inserter| self.txn(inserter)), anomaly.kind) {
@@ -215,6 +219,7 @@ impl<'a> Explainer<'a> {
             }
             _ => "after the other transactions, the promise does not allow that".to_owned(),
         };
+
         let sentence = format!("{} {}, but {objection}.", self.txn(txn), clauses.join(", then "));
         std::iter::once(sentence).chain(failure).collect()
     }
@@ -225,6 +230,7 @@ impl<'a> Explainer<'a> {
         let (first, second) = (self.txn(from), self.txn(to));
         let row = |key: &u32| self.table.rows[*key as usize].0;
         let verb = |value: &u32| if *value == INSERTED { "inserted" } else { "deleted" };
+
         let (why, fact) = match &step.reason {
             Reason::Write { key, .. } => (
                 format!("ww {}", row(key)),
@@ -245,6 +251,7 @@ impl<'a> Explainer<'a> {
                 ("real time".to_owned(), format!("{first} had ended before {second} began"))
             }
         };
+
         let [from, to] = [from, to].map(|txn| self.table.operation(txn).index);
         (
             Dependency { from, to, why },

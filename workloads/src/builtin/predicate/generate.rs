@@ -75,6 +75,7 @@ impl Generator for PredicateGenerator {
         // Two of the four kinds of step. The other two insert, as does a delete without a deletable row.
         const READ: u64 = 0;
         const DELETE: u64 = 1;
+
         let random = self.streams.of(caller.worker);
         let mut steps = Vec::new();
         let mut block_index = 0;
@@ -84,6 +85,7 @@ impl Generator for PredicateGenerator {
             if draws_block {
                 block_index = random.below(self.blocks.len() as u64) as usize;
             }
+
             let block = &mut self.blocks[block_index];
             let kind = if caller.reads_only || steps.is_empty() { READ } else { random.below(4) };
             let step = if kind == READ {
@@ -96,10 +98,12 @@ impl Generator for PredicateGenerator {
                 Statement::Insert(block.take_unused_row(random))
             };
             steps.push(step);
+
             if block.unused.is_empty() {
                 *block = Block::take(&mut self.end);
             }
         }
+
         transaction(&steps)
     }
 

@@ -28,6 +28,7 @@ pub(super) fn judge(
     let promise = &to_check.promise;
     let decoded = table::decode(history)?;
     let Decoded { table, impossible, .. } = &decoded;
+
     if let Some((operation, why)) = impossible {
         let found = PromiseViolation::of_answer(
             Rule::ImpossibleAnswer,
@@ -36,6 +37,7 @@ pub(super) fn judge(
         );
         return Ok(verdict(promise, WorkloadVerdict::Invalid(vec![found])));
     }
+
     let (lost, doubt) = lost::changes(table);
     if let Some(first) = lost.iter().min_by_key(|loss| loss.evidence.seen_wrong())
         && promise.is_durable()
@@ -44,6 +46,7 @@ pub(super) fn judge(
         add_unexplained(&mut found, &decoded, &to_check, options);
         return Ok(TransactionVerdict { lost_writes: lost.len(), ..found });
     }
+
     let mut found = judge_levels(&decoded, &to_check, lists_levels, options);
     if found.isolation.judgement.ruling == Verdict::Valid {
         found.is_durability_in_doubt = doubt.is_some() && promise.is_durable();
@@ -96,6 +99,7 @@ fn judge_levels(
         }
         conclude(found, decoded, promise)
     };
+
     let is_on_replica = |txn| Marks::of(table.operation(txn)).is_on_replica;
     if is_beyond_replicas(to_check) && (0..table.transactions.len()).any(is_on_replica) {
         let (mut found, _) =
@@ -109,6 +113,7 @@ fn judge_levels(
         }
         return found;
     }
+
     let (mut found, reason) = judge_and_shrink(table, promise);
     if lists_levels && !to_check.is_stated {
         add_levels(&mut found, reason.as_deref(), decoded, promise, options);
@@ -136,6 +141,7 @@ fn add_levels(
             let (of_level, reason) = conclude(searched, decoded, &other);
             (of_level.isolation.judgement.ruling, reason)
         };
+
         // Repeatable read allows phantoms that even read atomic forbids.
         if outcome == Verdict::Valid && level != Level::RepeatableRead {
             satisfied_levels.push(level);
@@ -197,6 +203,7 @@ fn conclude(
         (Err(Halt::Steps), _) => ("the step limit was reached".to_owned(), Some(Halt::Steps)),
         (Err(halt), _) => ("the check was stopped".to_owned(), Some(halt)),
     };
+
     let mut unknown = verdict(promise, WorkloadVerdict::Unknown(reason.clone()));
     let reached = format!("{name} was not decided");
     let limit = UnknownKey {

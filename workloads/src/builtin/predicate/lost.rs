@@ -33,6 +33,7 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
             Some(deleter) => (table.operation(deleter), "deleted", "found"),
             None => (inserter, "inserted", "did not find"),
         };
+
         let misses_change = |(read, step): &(&Operation, &Statement)| {
             let should_exist = writers.deleter.is_none();
             precedes(writer, read) && step.has(row) != should_exist
@@ -40,6 +41,7 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
         if reads.is_empty() || !reads.iter().all(misses_change) {
             continue;
         }
+
         let fact = format!("{} {verb} row {row} and committed", process_and_node(writer));
         if reads.iter().any(|(read, _)| Marks::of(read).is_final) {
             let (last, _) = reads[0];
@@ -62,6 +64,7 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
                 Some(format!("a commit seems lost: {fact}, but the last read {finds} that row"));
         }
     }
+
     (lost, doubt)
 }
 

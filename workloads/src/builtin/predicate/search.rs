@@ -57,11 +57,13 @@ impl Search<'_> {
         if let Some(certain) = self.check(OpenAbsences::LeaveOut)? {
             return Ok(vec![certain]);
         }
+
         self.branches += 1;
         let (absence, guess) = self.suspect(&guessed).ok_or(Halt::Steps)?;
         if self.branches > BRANCH_LIMIT {
             return Err(Halt::Steps);
         }
+
         let other = if guess == Access::AlreadyDeleted {
             Access::NotYetInserted
         } else {
@@ -87,6 +89,7 @@ impl Search<'_> {
         if (self.options.stop)() {
             return Err(Halt::Stopped);
         }
+
         let (history, witnesses) = self.versions.history(|absence, guess| {
             match (self.chosen.get(&absence), open_absences) {
                 (Some(version), _) => Some(*version),
@@ -98,6 +101,7 @@ impl Search<'_> {
         if report.levels[0].ruling == Verdict::Valid {
             return Ok(None);
         }
+
         let mut anomalies = report.anomalies.into_iter();
         let Some(anomaly) = anomalies.find(|anomaly| self.proves_violation(anomaly)) else {
             return Err(match report.levels.iter().find_map(|level| level.undecided) {
@@ -105,6 +109,7 @@ impl Search<'_> {
                 _ => Halt::Steps,
             });
         };
+
         // A transaction of unknown outcome needs the chain of readers that proves its commit.
         let with_witnesses = |txn: &u32| {
             std::iter::successors(Some(*txn as usize), |txn| witnesses.get(txn).copied())

@@ -92,6 +92,7 @@ impl<'a> Table<'a> {
                     true
                 }
             });
+
             for step in steps.iter() {
                 for row in step.rows() {
                     let Writers { inserter, deleter } = rows.entry(*row).or_default();
@@ -106,6 +107,7 @@ impl<'a> Table<'a> {
                 }
             }
         }
+
         Self { transactions, rows: rows.into_iter().collect() }
     }
 

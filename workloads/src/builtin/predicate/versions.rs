@@ -100,6 +100,7 @@ impl<'a> Versions<'a> {
             } else {
                 Outcome::Info
             };
+
             let mut lists = history.complete(txn as TxnId, outcome);
             for row_access in &self.accesses[txn] {
                 let Some(access) = row_access.resolve(txn, &choose) else { continue };
@@ -113,6 +114,7 @@ impl<'a> Versions<'a> {
                 };
             }
         });
+
         (history, witnesses)
     }
 
@@ -174,6 +176,7 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
             open.pop_first();
             complete(&mut history, ended);
         }
+
         let process =
             if let Process::Client(number) = operation.process { number } else { u64::MAX };
         // A transaction that ends exactly at this start is still open, because equal times are concurrent. But `invoke`
@@ -185,9 +188,11 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
         {
             history.complete(previous as TxnId, Outcome::Ok);
         }
+
         history.invoke(process);
         open.insert((operation.end.unwrap_or(u64::MAX), txn));
     }
+
     open.into_iter().for_each(|(_, ended)| complete(&mut history, ended));
     history
 }
@@ -216,6 +221,7 @@ fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAcce
             all.push(KeyAccess { key: key as KeyId, step: at as u32, access, is_guess });
         }
     }
+
     guess(table, txn, &mut all);
     all
 }
@@ -236,10 +242,12 @@ fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
             Access::Insert | Access::AlreadyDeleted => {}
         }
     }
+
     // The snapshot was probably taken before the reader, or any writer that it missed, had ended.
     let later = missed.iter().chain([&txn]).map(|txn| table.operation(*txn));
     let latest_snapshot =
         later.filter(|operation| !failed(operation)).filter_map(|operation| operation.end).min();
+
     for row_access in accesses.iter_mut().filter(|row_access| row_access.is_guess) {
         let (_, writers) = table.rows[row_access.key as usize];
         let Some((inserter, deleter)) = writers.inserter.zip(writers.deleter) else { continue };

@@ -180,6 +180,7 @@ impl Workload for Broker {
                 &[SwappedItems, RepeatedAnswer, InventedValue],
             ),
         };
+
         let (promise, violations) = match self.queues {
             Queues::Ordered => (Some(ordered_promise), violations),
             // Each list starts with `SwappedItems`, which is legal without an order.

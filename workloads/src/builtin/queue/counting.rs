@@ -104,6 +104,7 @@ impl MessageCounts {
         let (item, receiver) = queue.unexpected.first()?;
         self.unexpected +=
             queue.unexpected.iter().map(|(item, _)| item).collect::<HashSet<_>>().len();
+
         let mut enqueues =
             queue.operations.iter().copied().filter(|operation| operation.f == "enqueue");
         let enqueue =
@@ -113,6 +114,7 @@ impl MessageCounts {
             Some(true) => "although its enqueue had failed",
             Some(false) => "which was enqueued only later",
         };
+
         // Without their enqueues, the other messages of a drain would be unexpected too.
         let is_in_same_answer = |message: &&Message<'_>| {
             message.deliveries.iter().any(|delivery| delivery.by.index == receiver.index)
@@ -123,6 +125,7 @@ impl MessageCounts {
             .filter(is_in_same_answer)
             .flat_map(|message| message.enqueues.first());
         let proof = Vec::from_iter(others.copied().chain(enqueue).chain([*receiver]));
+
         let consumer = process_and_node(receiver);
         let item = truncated(item.to_string());
         let sentence = format!("{consumer} received message {item}, {why}.");

@@ -38,6 +38,7 @@ impl<'q, 'a> Signs<'q, 'a> {
             by.f != "enqueue" && answer(by).is_some_and(is_nothing)
         };
         let empty = Vec::from_iter(queue.operations.iter().copied().filter(is_empty));
+
         let mut answers = Vec::from_iter(empty.iter().map(|by| (*by, None)));
         for (position, message) in queue.messages.iter().enumerate() {
             answers.extend(message.deliveries.iter().map(|delivery| (delivery.by, Some(position))));

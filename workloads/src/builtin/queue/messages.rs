@@ -103,6 +103,7 @@ impl<'a> QueueHistory<'a> {
         for operation in &operations {
             queue.add_request(operation).map_err(|problem| DecodeError::new(operation, problem))?;
         }
+
         for operation in
             operations.iter().filter(|operation| operation.f != "enqueue" && !failed(operation))
         {
@@ -120,6 +121,7 @@ impl<'a> QueueHistory<'a> {
                 },
             }
         }
+
         Ok(Self { operations, ..queue })
     }
 

@@ -118,6 +118,7 @@ impl Workload for Queues {
         {
             return broker.judge_with_evidence(history, options);
         }
+
         let items = decode::initial(history, decode::initial_items)?;
         match self {
             Self::Ordered => {
@@ -197,6 +198,7 @@ impl Queues {
                 *violation = loss.clone();
             }
         }
+
         searched.violations.sort_by_cached_key(|violation| {
             match counted.summary(&violation.operations, &violation.sentences) {
                 Some(summary) => Some(summary.evidence.seen_wrong()),

@@ -37,6 +37,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
         if losses == Losses::Seen && are_in_separate_copies(message, &queue.messages[place]) {
             continue;
         }
+
         // A delivery is late if a newer message came out before it began, or earlier in the same drain.
         let is_late = |delivery: &Delivery<'_>| {
             overtaker.end < Some(delivery.by.start) || delivery.after >= Some(newer)
@@ -48,6 +49,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
             overtaken.push((overtaker.end, position, shown.unwrap_or(arrival)));
         }
     }
+
     overtaken.sort_by_key(|(deadline, ..)| *deadline);
     for (excused, (deadline, position, arrival)) in overtaken.into_iter().enumerate() {
         // Each message so far has used up one request of unknown outcome.
@@ -101,6 +103,7 @@ fn violation(
     let newer = &queue.messages[newer];
     let mut proof = [&older.enqueues[..], &newer.enqueues, &[by]].concat();
     proof.extend(older.deliveries.first().map(|delivery| delivery.by));
+
     let origin = older.origin();
     let consumer = process_and_node(by);
     let newer = newer.name();
@@ -114,6 +117,7 @@ fn violation(
             queue.title()
         ))
         .with_culprit(by, format!("{older} had to come out first"));
+
     found.sentences.extend((excused > 0).then(|| {
         let overtaken = excused + 1;
         let requests = pluralized(excused, "request");

@@ -11,12 +11,14 @@ fn each_violation_is_counted_and_explained() {
     let drain = |items| Ok("drain", "null", items);
     for (rest, counts, sentence) in [
         (&[drain("[]")][..], "2 lost, 0 repeated", "enqueued message 1, but it never came out"),
+        // The unanswered dequeue may have received one of the two messages.
         (&[Info("dequeue", "null"), drain("[]")], "1 lost", "at most 1 of the 2 missing"),
         (
             &[Ok("abandon", "null", "1"), drain("[2]")],
             "1 lost",
             "message 1 and did not acknowledge it",
         ),
+        // Messages are counted, and not their deliveries.
         (&[drain("[1,2,1,1,2]")], "0 lost, 2 repeated", "acknowledged message 1, but"),
         (&[drain("[1,2,7,7]")], "1 unexpected", "message 7, which no client enqueued"),
         (&[drain("[2,1]")], "2 messages delivered", "received the newer message 2 before it"),

@@ -194,6 +194,7 @@ impl<'a> HistoryConverter<'a> {
             let sentence = wrong_answer(operation, &asked, &why);
             self.collected.impossible.push((operation.index, sentence));
         }
+
         let mut accesses: Vec<Numbered> = accesses
             .into_iter()
             .filter_map(|(key, access)| self.number(place, &key, access))
@@ -206,6 +207,7 @@ impl<'a> HistoryConverter<'a> {
         if is_on_replica && self.is_primary {
             accesses.truncate(1);
         }
+
         let mut operations = self.collected.transactions.complete(place as TxnId, outcome);
         for access in accesses {
             match access {
@@ -267,10 +269,12 @@ impl<'a> HistoryConverter<'a> {
                 false => Some(Some(self.collected.names.value(&Datum::Text("null".into())))),
             };
         };
+
         let value = self.collected.names.value(read);
         if !is_initial {
             return Some(Some(value));
         }
+
         self.initial_reads.insert((key_id, value));
         let Some(writer) = self.rewrites.get(&(key_id, value)) else { return Some(None) };
         let operations = &self.history.operations;

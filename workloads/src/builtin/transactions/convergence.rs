@@ -34,6 +34,7 @@ impl Convergence {
     pub(super) fn of(history: &History, finals: &[TxnId]) -> Self {
         let reads = final_reads(history, finals);
         let writers = writers_by_value(history, &|key| reads.contains_key(&key));
+
         let mut result = Self::Untested;
         for (key, mut reads) in reads {
             reads.sort_by_key(|(reader, _)| *reader);
@@ -41,6 +42,7 @@ impl Convergence {
             let writers = |value| writers.get(&(key, value)).into_iter().flatten().copied();
             let ended_before_reads =
                 |txn| history.first_after(txn).is_some_and(|first| first <= first_reader);
+
             // A write that had not ended before the final reads may show in only some of them.
             // Ignore such an element of a list, and the whole read of a register.
             reads.retain_mut(|(_, values)| {
@@ -48,6 +50,7 @@ impl Convergence {
                 values.retain(|value| writers(*value).all(ended_before_reads));
                 history.data_type() == DataType::List || values.len() == length
             });
+
             for ((reader_a, values_a), (reader_b, values_b)) in
                 reads.iter().zip(reads.iter().skip(1))
             {
@@ -62,6 +65,7 @@ impl Convergence {
                 result = Self::Reached;
             }
         }
+
         result
     }
 }
@@ -130,12 +134,14 @@ impl Divergence {
             let number = self.transactions.partition_point(|txn| *txn <= reader);
             format!("T{number} found {}", value.as_deref().unwrap_or(nothing))
         });
+
         let fact = format!("final reads of {} disagree", key_words(key));
         let objection = format!("{first} where {second}");
         let sentences = vec![
             format!("Two {fact}: {objection}."),
             "Final reads follow the last fault and the last write, so the nodes should have converged.".to_owned(),
         ];
+
         let (operations, culprit) = findings.explainer().descriptions(&self.transactions, &focus);
         let indexes =
             self.transactions.iter().filter_map(|txn| Some((findings.operation)(*txn)?.index));
@@ -147,6 +153,7 @@ impl Divergence {
             &fact,
             vec![(violation, proof)],
         );
+
         let headline = format!("Two {fact}");
         let evidence = findings.explainer().evidence(&self.transactions, culprit, None, &focus);
         verdict.summaries.extend(evidence.map(|evidence| AnomalySummary {

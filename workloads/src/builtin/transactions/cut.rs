@@ -40,6 +40,7 @@ fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operati
             last_process = last_process.max(number);
         }
     }
+
     // Each operation is an invocation and a completion with consecutive indexes.
     let last_index = history.operations.last()?.index + 1;
     let mut writers = Vec::new();
@@ -92,6 +93,7 @@ fn unwritten_reads(data_type: DataType, history: &History) -> Option<Vec<ValueRe
             }
         }
     }
+
     let mut unwritten = Vec::new();
     for (full_key, read) in reads {
         let is_new = known.insert((full_key, read.value.clone()));

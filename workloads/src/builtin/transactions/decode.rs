@@ -51,12 +51,14 @@ pub(super) fn transaction(
     if f != "txn" && !is_list_of_micros(&operation.input) {
         return single(operation);
     }
+
     let Some(micros) = operation.input.as_array() else {
         let found = shortened(&operation.input);
         return Err(format!("the value of a txn must be a list of micro-operations, not {found}"));
     };
     let asked: Result<Vec<_>, String> = micros.iter().map(|step| micro(data_type, step)).collect();
     let asked = asked?;
+
     let (answers, impossible) = match answer(operation) {
         None | Some(Value::Null) => (None, None),
         Some(answer) => match answers(data_type, answer, &asked) {
@@ -69,6 +71,7 @@ pub(super) fn transaction(
             }
         },
     };
+
     let mut answers = answers.into_iter().flatten();
     let accesses = asked.into_iter().map(|micro| match micro {
         Micro::Write(key, value) => (key, Access::Write(value)),
@@ -189,6 +192,7 @@ fn answers(
     if answers.len() != asked.len() {
         return Err(format!("answers {} micro-operations, not {}", answers.len(), asked.len()));
     }
+
     let mut reads = Vec::new();
     for (number, (answered, asked)) in (1..).zip(answers.iter().zip(asked)) {
         // An answered micro-operation is `[function, key, value]`.
@@ -198,6 +202,7 @@ fn answers(
             let answered = shortened(answered);
             return Err(format!("answers {answered}, which is not its micro-operation {number}"));
         }
+
         if let Micro::Read(_) = asked {
             let value = &answered[2];
             reads.push(match data_type {

@@ -92,6 +92,7 @@ pub(super) fn strip(
             None => true,
         });
     }
+
     // A dropped step leaves the request too, because the answer must repeat the request.
     for micros in answered.into_iter().chain([asked]) {
         let mut kept = kept.iter();

@@ -153,12 +153,14 @@ impl<'a> Findings<'a> {
         let LevelsToCheck { promise, is_stated } = to_check;
         let levels = if is_stated { Vec::new() } else { self.levels() };
         let (verdict, message) = self.verdict(&promise);
+
         // The worst violation comes first.
         let anomalies = self.report.anomalies.iter();
         let forbidden =
             anomalies.filter(|anomaly| verdict == Verdict::Invalid && promise.forbids(anomaly));
         let (violations, proofs, summaries): (Vec<_>, Vec<_>, Vec<_>) =
             forbidden.map(|anomaly| self.explainer().explain(anomaly, &promise)).collect();
+
         let unknown = (verdict == Verdict::Unknown).then(|| self.unknown(&promise));
         let judgement = CheckResult {
             ruling: verdict,

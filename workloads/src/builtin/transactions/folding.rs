@@ -124,6 +124,7 @@ impl KeyHistory<'_> {
                 (*known, *shown) = (end.min(*known), read.start);
             }
         }
+
         let has_final_read = self.reads.iter().any(|(read, _)| Marks::of(read).is_final);
         let fewest_misses = if has_final_read { 1 } else { FEWEST_MISSES };
 

@@ -128,6 +128,7 @@ impl MixedTransactions {
                 steps.push(read(key));
                 continue;
             }
+
             // The version order of a register can only be inferred if each writer first reads the version that it
             // overwrites.
             let is_register = self.write == "w";
@@ -136,6 +137,7 @@ impl MixedTransactions {
             }
             self.last_value += 1;
             steps.push(json!([self.write, key, self.last_value]));
+
             if self.has_bounded_keys {
                 continue;
             }
@@ -147,6 +149,7 @@ impl MixedTransactions {
                 self.next_key += 1;
             }
         }
+
         transaction(steps)
     }
 }
@@ -267,6 +270,7 @@ mod tests {
             generator.complete(&reader, &transaction(vec![read(97)]), &Completion::Ok(Value::Null));
             (0..100).filter(|_| generator.next(&reader).value == json!([read(99)])).count()
         };
+
         assert_eq!(followers(&mut generator), 0);
         generator.follow_writes();
         assert!((60..90).contains(&followers(&mut generator)));

@@ -32,6 +32,7 @@ pub(super) fn judge(
         return judge_from_any_start(workload, history, collected, options);
     };
     drop(collected);
+
     let judge = |history| {
         judge_from_any_start(workload, history, collect(workload.data_type(), history)?, options)
     };
@@ -50,6 +51,7 @@ pub(super) fn judge(
             verdict.isolation.leave_undecided(message);
         }
     }
+
     let warning = "completions do not list the micro-operations as their invocations do, so they were matched by key";
     verdict.warnings.push(warning.to_owned());
     Ok(verdict)
@@ -73,10 +75,12 @@ fn judge_from_any_start(
     if as_written.isolation.judgement.ruling != Verdict::Invalid {
         return Ok(as_written);
     }
+
     let start = if may_start_otherwise { initial::start(data_type, history) } else { None };
     if let Some(whole) = cut::with_writers(data_type, history, start.as_ref()) {
         return judge_excerpt(workload, &whole, options);
     }
+
     let Some(Start { history, assumption }) = start else { return Ok(as_written) };
     let (mut verdict, _) =
         judge_collected(workload, &history, &collect(data_type, &history)?, options)?;

@@ -143,6 +143,7 @@ fn register_accesses(operations: &[Operation]) -> Option<RegisterAccesses<'_>> {
     let mut reads = Vec::new();
     let mut empty = HashSet::new();
     let mut first_commits: HashMap<_, &Operation> = HashMap::new();
+
     for operation in operations {
         let transaction = decode::transaction(DataType::Register, operation).ok()?;
         let outer_key = operation.key.as_deref();
@@ -171,6 +172,7 @@ fn register_accesses(operations: &[Operation]) -> Option<RegisterAccesses<'_>> {
             }
         }
     }
+
     Some(RegisterAccesses { first_writes, reads, empty })
 }
 

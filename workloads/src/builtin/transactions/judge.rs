@@ -35,16 +35,19 @@ pub(super) fn judge_collected(
     let mut to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
     let promised = to_check.promise.level;
     let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
+
     let Collected { transactions, clock, rewrites, finals, .. } = collected;
     let promise = &to_check.promise.clone();
     let operations = &history.operations;
     let rewritten = &Vec::from_iter(rewrites.keys().map(|(key, _)| *key));
     let loss_search = Search { transactions, clock, finals, promise, operations, rewritten };
+
     let mut convergence = Convergence::Untested;
     if let Criterion::Convergence { has_final_reads } = &mut to_check.promise.criterion {
         convergence = Convergence::of(transactions, finals);
         *has_final_reads = !matches!(convergence, Convergence::Untested);
     }
+
     // With reads on replicas, the whole history need only be read-atomic. If it is, the promised level is then checked
     // on the transactions as the primary ordered them.
     let mut on_primary = None;
@@ -52,12 +55,14 @@ pub(super) fn judge_collected(
         on_primary = Some(to_check);
         to_check = stated(Level::ReadAtomic, &history.header);
     }
+
     // `rewrites` holds the initial values that were also written, which makes their reads
     // ambiguous.
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
         true => check_with_losses(&loss_search, &to_check, options),
         false => (check_rewritten(history, rewrites, &to_check, options)?, loss_search.run()),
     };
+
     let is_primary_judged =
         on_primary.is_some() && rewrites.is_empty() && holds(&report, Level::ReadAtomic);
     if is_primary_judged && let Some(on_primary) = on_primary {
@@ -65,6 +70,7 @@ pub(super) fn judge_collected(
         (report, cases) = on_primary.promise.check(&primary, &on_primary.levels(), options);
         to_check = on_primary;
     }
+
     let findings = Findings {
         data_type,
         report: &report,
@@ -80,6 +86,7 @@ pub(super) fn judge_collected(
     if is_primary_judged && judged.judgement.ruling == Verdict::Valid {
         judged.judgement.message += ", and reads on replicas are read-atomic";
     }
+
     match searched_verdict(data_type, promised, &report, history, options)? {
         Some(judgement) => judged.decide_strict(judgement),
         None => judged.add_impossible(&collected.impossible),
@@ -89,6 +96,7 @@ pub(super) fn judge_collected(
     }
     LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
     verdict.is_durability_in_doubt &= promise.is_durable();
+
     Ok((verdict, may_start_otherwise(transactions, &report)))
 }
 
@@ -192,6 +200,7 @@ fn check_rewritten(
         let collected = collect_with(DataType::Register, history, rewrites, attribution)?;
         Ok(to_check.promise.check(&collected.transactions, levels, options))
     };
+
     let (mut report, cases) = check_with(Attribution::Unknown, &to_check.levels())?;
     let valid = report.levels.iter().filter(|found| found.ruling == Verdict::Valid);
     let mut unconfirmed: Vec<Level> = valid.map(|found| found.level).collect();
@@ -205,6 +214,7 @@ fn check_rewritten(
         let not_valid = guessed.levels.iter().filter(|found| found.ruling != Verdict::Valid);
         unconfirmed = not_valid.map(|found| found.level).collect();
     }
+
     for found in report.levels.iter_mut().filter(|found| unconfirmed.contains(&found.level)) {
         found.ruling = Verdict::Unknown;
     }

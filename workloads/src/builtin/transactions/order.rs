@@ -55,15 +55,18 @@ impl Habit {
                     _ => {}
                 }
             }
+
             // One answer that is too short is no habit.
             let needed: usize = if habit == Self::OnlyReads { 2 } else { 1 };
             (count >= needed).then_some((count, habit))
         };
+
         let habits = [Self::Reversed, Self::WritesFirst, Self::ReadsFirst, Self::OnlyReads];
         let best = habits.into_iter().filter_map(support).max_by_key(|(count, _)| *count);
         if let Some((_, habit)) = best {
             return Some(habit);
         }
+
         let mut exchanges = history.operations.iter().filter_map(exchange);
         let is_shuffled =
             !exchanges.any(|(asked, answered)| asked.len() > 1 && repeats(asked, answered));
@@ -93,11 +96,13 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
     if history.header.seed.is_some() {
         return None;
     }
+
     let habit = Habit::of(history);
     let promise = history.header.consistency.as_deref().and_then(Header::consistency_model);
     let order_across_keys_matters = promise.and_then(Model::from_name).is_some();
     let mut changes = Vec::new();
     let mut is_ambiguous = false;
+
     for (position, operation) in history.operations.iter().enumerate() {
         let Some((asked, answered)) = exchange(operation) else { continue };
         let by_key = places_by(asked, answered, |micro| micro[1].to_string());
@@ -105,6 +110,7 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
         let Some(places) = by_habit.or(by_key.clone()) else {
             continue;
         };
+
         let is_in_order = places.iter().copied().eq(0..asked.len());
         if !is_in_order {
             let answers_every_step = places.len() == asked.len();
@@ -114,9 +120,11 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
             changes.push((position, places));
         }
     }
+
     if changes.is_empty() {
         return None;
     }
+
     let changed = |change: fn(&mut Operation, &[usize])| {
         let mut history = history.clone();
         for (position, places) in &changes {

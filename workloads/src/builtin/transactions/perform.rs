@@ -29,6 +29,7 @@ pub(super) async fn perform(
         let keys: BTreeSet<String> = recorded.iter().map(|(_, key, _)| key.to_string()).collect();
         optimistic(store, Vec::from_iter(keys), steps).await?
     };
+
     for ((_, _, value), text) in recorded.iter_mut().filter(|(f, ..)| f == "r").zip(texts) {
         *value = match (data_type, text) {
             (DataType::Register, None) => Value::Null,

@@ -81,6 +81,7 @@ impl Promise {
             }
             _ => return check_with_cases(history, levels, limits, stop),
         };
+
         // The ruling refers to its anomaly by position.
         let anomaly = if anomalies.is_empty() { None } else { Some(0) };
         (

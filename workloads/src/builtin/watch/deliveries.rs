@@ -113,6 +113,7 @@ impl<'a> Delivery<'a> {
         else {
             return Ok(());
         };
+
         let watcher = process_and_node(self.watch);
         let from = self.from;
         let through = self.through;
@@ -258,17 +259,20 @@ impl<'a> WatchHistory<'a> {
             let why = "no watch delivered a change, so nothing was shown";
             return WorkloadVerdict::Unknown(why.to_owned());
         }
+
         let cut_by_compaction = || self.deliveries.iter().filter(|delivery| delivery.is_shortened);
         let empty = cut_by_compaction().find(|delivery| delivery.changes.is_empty());
         let empty = empty.map(|delivery| process_and_node(delivery.watch));
         if let Some(nodes) = self.final_watches.unanswered().or(empty) {
             return WorkloadVerdict::Unknown(format!("{nodes} did not deliver the last changes"));
         }
+
         let valid =
             format!("{} delivered in order, without a gap", pluralized(delivered, "change"));
         let Some(oldest) = cut_by_compaction().map(|delivery| delivery.from).min() else {
             return WorkloadVerdict::Valid(valid);
         };
+
         let unseen = self.count_unseen_before(oldest);
         let write_count = self.acknowledged.len();
         let compacted =
@@ -292,6 +296,7 @@ impl<'a> WatchHistory<'a> {
     fn agreed_log(&self) -> Result<BTreeMap<u64, &Sighting<'a>>, PromiseViolation> {
         let mut log = BTreeMap::new();
         let mut by_write = HashMap::new();
+
         // In the order of the answers, the first dispute that is found is the earliest.
         let mut sightings = Vec::from_iter(self.sightings());
         sightings.sort_by_key(|sighting| sighting.by.end);
@@ -313,6 +318,7 @@ impl<'a> WatchHistory<'a> {
                 ));
             }
         }
+
         Ok(log)
     }
 
@@ -331,6 +337,7 @@ impl<'a> WatchHistory<'a> {
                 latest_up_to.insert(*revision, latest);
             }
         }
+
         for known in self.sightings() {
             if let Some((write, change)) = latest_up_to.get(&known.revision)
                 && known.by.end.is_some_and(|end| end < write.start)

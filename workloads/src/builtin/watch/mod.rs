@@ -197,6 +197,7 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
         let write = StoreStep::Write(key, invocation.value.to_string());
         return Ok(json!(store::commit(store, Vec::new(), vec![write]).await?.revision));
     }
+
     let requested_from: u64 = store::argument(&invocation.value["from"])?;
     let until = invocation.value["until"].as_u64();
     let mut from = requested_from;

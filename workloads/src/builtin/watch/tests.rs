@@ -29,11 +29,14 @@ fn a_write_of_unknown_outcome_is_delivered_to_all_watches_or_to_none() {
 fn each_wrong_delivery_is_named() {
     for (answer, expected) in [
         (r#"{"through":5,"changes":[]}"#, "a watch skipped"),
+        // A change from before the start, the same change twice, and changes out of order.
         (r#"{"through":4,"changes":[[2,"",10]]}"#, "a watch repeated"),
         (r#"{"through":5,"changes":[[5,"",40],[5,"",40]]}"#, "a watch repeated"),
         (r#"{"through":5,"changes":[[5,"",40],[3,"",20]]}"#, "a watch repeated"),
+        // Another value at a known revision, and a known value at another revision.
         (r#"{"through":5,"changes":[[5,"",20]]}"#, "clients disagree"),
         (r#"{"through":4,"changes":[[4,"",40]]}"#, "clients disagree"),
+        // The write of 30 failed, and no client wrote 99.
         (r#"{"through":4,"changes":[[3,"",20],[4,"",30]]}"#, "a watch sent a change that did not"),
         (r#"{"through":4,"changes":[[4,"",99]]}"#, "a watch sent a change that did not"),
         ("7", "1 answer is impossible"),

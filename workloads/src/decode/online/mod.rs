@@ -97,6 +97,7 @@ impl<S: Spec> DecodingJudge<S> {
                 (None, Outcome::Info { index: Some(index), time: Some(time), error })
             }
         };
+
         let notice = match (self.decode)(&operation)? {
             Decoded::Call(Call { answer: Some(answer), .. }) => {
                 Notice::Return { process, time: answer.end, ret: answer.ret }

@@ -44,15 +44,21 @@ fn every_kind_of_completion_says_what_it_says_to_the_whole_judgement() {
     let read = |value: Value| [(1, Invoke, "read", Value::Null), (1, Ok, "read", value)];
     let write = |end: Kind| [(2, Invoke, "write", json!(7)), (2, end, "write", json!(7))];
     let cas = |end: Kind| [(3, Invoke, "cas", json!([4, 7])), (3, end, "cas", json!([4, 7]))];
+
     assert!(!violates(json!(4), &read(json!(4))), "the value of the header");
     assert!(violates(json!(4), &read(Value::Null)));
+
     let cases = [
+        // The register holds 4 at first. An acknowledged write must show.
         (write(Ok), json!(7), false),
         (write(Ok), json!(4), true),
+        // A write of unknown outcome may or may not show.
         (write(Info), json!(7), false),
         (write(Info), json!(4), false),
+        // A failed write must not show.
         (write(Fail), json!(7), true),
         (write(Fail), json!(4), false),
+        // A successful cas must show.
         (cas(Ok), json!(7), false),
         (cas(Ok), json!(4), true),
         // The mismatch says that the register did not hold 4, but it did.

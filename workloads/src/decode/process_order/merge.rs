@@ -43,6 +43,7 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     }
     places.sort_unstable();
     ends.sort_unstable();
+
     // Link each operation to the next one of its process.
     let mut last_of_process: HashMap<Process, usize> = HashMap::new();
     for &place in &places {
@@ -63,6 +64,7 @@ fn can_take_all(mut nodes: Vec<MergeNode>, places: &[usize], ends: Vec<(u64, usi
             ready.push(Reverse((nodes[place].start, place)));
         }
     }
+
     let mut ends = ends.into_iter().peekable();
     let mut taken = 0;
     while let Some(Reverse((start, place))) = ready.pop() {
@@ -72,6 +74,7 @@ fn can_take_all(mut nodes: Vec<MergeNode>, places: &[usize], ends: Vec<(u64, usi
         if ends.peek().is_some_and(|(end, _)| *end < start) {
             return false;
         }
+
         nodes[place].is_taken = true;
         taken += 1;
         for next in [nodes[place].next_on_key, nodes[place].next_of_process].into_iter().flatten() {

@@ -95,6 +95,7 @@ pub(super) fn judge<D: Decode>(
     if judgement.ruling == Verdict::Valid {
         return Ok(judgement);
     }
+
     // Then judge each key with its recorded times. If the legal orders of the keys cannot be merged,
     // search all keys together.
     let certifying = JudgeOptions { certify: true, ..*options };
@@ -112,6 +113,7 @@ pub(super) fn judge<D: Decode>(
             }
         }
     }
+
     if !options.certify {
         judgement.orders.clear();
     }

@@ -77,6 +77,7 @@ fn compare(
         let history = history::read_jsonl(file).unwrap();
         (by_name(name).unwrap().judge(&history, &options()).unwrap(), history)
     };
+
     let mut seen = [0; 3];
     for seed in seeds {
         let calls = record(&mut Random::new(seed));
@@ -90,6 +91,7 @@ fn compare(
             assert_eq!(judge(&file).0.ruling, Verdict::Invalid, "seed {seed}, alone\n{text}");
         }
     }
+
     let [valid, invalid, unknown] = seen;
     let all: u64 = seen.iter().sum();
     assert!(all < 1_000 || valid.min(invalid) * 20 > all, "too one-sided: {seen:?}");
@@ -128,6 +130,7 @@ fn record_queue(random: &mut Random) -> Vec<Call> {
             true => Call::draw(random, at, "enqueue", json!(at)),
             false => Call::draw(random, at, takes, Value::Null),
         };
+
         match call.f {
             _ if !call.happens(random) => {}
             "enqueue" => queue.push(json!(at)),
@@ -139,9 +142,11 @@ fn record_queue(random: &mut Random) -> Vec<Call> {
                 queue.rotate_left(random.below(2));
             }
         }
+
         disturb(random, &mut queue);
         calls.push(call);
     }
+
     calls.push(match random.percent(85) {
         true => Call::last("drain", Value::Null, queue.into()),
         false => Call::last("enqueue", json!(8), json!(8)),
@@ -189,10 +194,12 @@ impl Broker {
             ("info", _) | (_, "enqueue") => self.steps[*at] == 0,
             _ => self.steps[*at] < calls[*at].received().len(),
         };
+
         let open = Vec::from_iter((0..calls.len()).filter(is_open));
         if open.iter().all(|at| calls[*at].kind == "info") {
             return true;
         }
+
         let mut ready =
             open.iter().filter(|at| !open.iter().any(|o| calls[*o].precedes(&calls[**at])));
         tried.insert(self.clone())
@@ -223,9 +230,11 @@ fn judge_queue(calls: &[Call], is_ordered: bool, model: &str) -> Verdict {
             Broker { waiting: vec![json!(9)], steps: vec![0; calls.len()], ..Broker::default() };
         broker.explains(calls, promise, &mut HashSet::new())
     };
+
     let is_safe =
         keeps(if model == "at-least-once" { Promise::NoInvention } else { Promise::NoRepeat })
             && (!is_ordered || keeps(Promise::Order(may_lose)));
+
     let is_missing = |item: &Value| {
         let has = |call: &Call| call.received().contains(item);
         (*item == 9
@@ -234,6 +243,7 @@ fn judge_queue(calls: &[Call], is_ordered: bool, model: &str) -> Verdict {
     };
     let missing = (0..10).filter(|item| !may_lose && is_missing(&json!(item))).count();
     let unknown = |f| calls.iter().filter(|call| call.f == f && call.kind == "info").count();
+
     let is_drained = calls.last().unwrap().f == "drain";
     let is_complete = missing <= if is_drained { unknown("dequeue") } else { 0 };
     let has_output = calls.iter().any(|call| !call.received().is_empty());
@@ -313,6 +323,7 @@ fn record_transactions(random: &mut Random) -> Vec<Call> {
     let count = 2 + random.below(3);
     let mut calls = Vec::new();
     let mut logs = json!({"0": [], "1": []});
+
     for n in 0..=count {
         let steps = |sent: Value, poll: Value| {
             json!([["send", 0, sent], ["send", 1, sent], ["send", n + 2, sent], poll])
@@ -324,6 +335,7 @@ fn record_transactions(random: &mut Random) -> Vec<Call> {
         if call.kind == "ok" && random.percent(if other == n { 5 } else { 60 }) {
             polled[(other + 2).to_string()] = json!([[other, other]]);
         }
+
         call.output = steps(json!([n, n]), json!(["poll", polled]));
         if call.happens(random) {
             logs[(n + 2).to_string()] = json!([[n, n]]);
@@ -335,6 +347,7 @@ fn record_transactions(random: &mut Random) -> Vec<Call> {
         }
         calls.push(call);
     }
+
     // The first message fixes the offset at which the last poll starts.
     for log in ["0", "1"] {
         logs[log].as_array_mut().unwrap().insert(0, json!([-1, -1]));

@@ -44,6 +44,7 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
     let Some(seeds) = seeds(workload) else {
         return format!("{workload}: skipped, ORACLE_WORKLOAD names another");
     };
+
     let count = seeds.end - seeds.start;
     let mut seen = [0_u64; 3];
     for seed in seeds {
@@ -52,6 +53,7 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
         let verdict = verdict(workload, &text).unwrap_or_else(|error| {
             panic!("{workload}, seed {seed}: refused, {error}\n{text}");
         });
+
         let expected = truth(&recorded).map(|legal| match legal {
             true => Verdict::Valid,
             false => Verdict::Invalid,
@@ -68,6 +70,7 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
             None => 2,
         }] += 1;
     }
+
     let [legal, illegal, open] = seen;
     assert!(count < 1_000 || illegal * 20 > count, "too few illegal histories to tell anything");
     assert!(count < 1_000 || (legal + open) * 20 > count, "too few legal histories");

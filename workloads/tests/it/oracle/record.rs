@@ -78,6 +78,7 @@ impl RecordedHistory {
                 }
                 lines.insert(line, text + "}\n");
             };
+
             let input = operation.input.as_str();
             add(*invoked, *start, "invoke", input, None);
             match end {
@@ -94,6 +95,7 @@ impl RecordedHistory {
                 CallEnd::Unknown { line: None } => {}
             }
         }
+
         let events: String = lines.into_values().collect();
         format!("{{\"history\":1,\"workload\":\"{workload}\",\"initial\":null}}\n{events}")
     }
@@ -123,12 +125,14 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
     let mut time = 0;
     let mut line = 0;
     let mut fresh = clients.len();
+
     // Limit the number of steps, because a lock that is never released may block every client. The
     // blocked operations then stay open.
     for _ in 0..200 {
         if calls.len() == operations && clients.iter().all(|client| client.open.is_none()) {
             break;
         }
+
         time += u64::from(!draw.percent(ties));
         let number = draw.below(clients.len());
         let client = &mut clients[number];
@@ -143,6 +147,7 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
             }
             continue;
         };
+
         if client.refused {
             calls[open].end = CallEnd::Failed { line, time };
         } else if let Some(answer) = client.answer.take() {
@@ -164,10 +169,12 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
             }
             continue;
         }
+
         line += 1;
         client.open = None;
         client.refused = false;
     }
+
     if draw.percent(60) {
         let place = draw.below(calls.len());
         let Call { operation, end, .. } = &mut calls[place];

@@ -36,6 +36,7 @@ fn history(transactions: impl Iterator<Item = (u64, u64, u64, Kind, Value)>) -> 
             });
         }
     }
+
     events.sort_by_key(|event| event.time);
     events.iter_mut().zip(0..).for_each(|(event, index)| event.index = index);
     History::from_events(Header::new("predicate"), events, Order::Time).expect("well formed")
@@ -129,18 +130,21 @@ fn wrong_answers_are_invalid_and_repeated_rows_unknown() {
 
 #[test]
 fn a_change_is_lost_only_if_every_node_lacks_it_at_the_end() {
+    // The last read lacks the insert of 1, or shows 2 after its delete.
     for (found, expected) in [("[]", "did not find"), ("[1,2]", "found")] {
         let mut history = sequence(&format!(
             r#"["insert",1], ["insert",2], ["insert",-1]
             ["r",[-1,-1],[-1]], ["delete",2]
             ["r",[0,9],{found}]"#
         ));
+        // Only one node has answered. With two nodes, that read is not final.
         workload().mark_final_reads(&mut history, Nanos(4), 2);
         assert_told(
             &history,
             "read-committed",
             "Valid: the transactions are read-committed. a commit seems lost",
         );
+
         workload().mark_final_reads(&mut history, Nanos(4), 1);
         assert_told(
             &history,
@@ -152,6 +156,7 @@ fn a_change_is_lost_only_if_every_node_lacks_it_at_the_end() {
 
 #[test]
 fn replicas_may_disagree_on_the_order_but_not_tear_a_transaction() {
+    // The second read sees all of a transaction, or only half of it.
     for (found, expected) in [("[2,3]", "Valid"), ("[2]", "Invalid: not read-atomic")] {
         let mut history = sequence(&format!(
             r#"["insert",1]

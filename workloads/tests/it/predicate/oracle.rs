@@ -71,6 +71,7 @@ fn reads_committed(txn: &Txn, mut committed: u64) -> bool {
 
 /// Returns whether a legal execution begins with `order`, which has the set that each transaction sees.
 fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
+    // A set of transactions or of rows is a bit mask.
     let set = |part: &[(usize, u64)]| part.iter().fold(0, |set, (txn, _)| set | 1 << txn);
     let rows = |seen: u64| {
         let visible = order.iter().filter(|(txn, _)| seen >> txn & 1 == 1);
@@ -80,6 +81,7 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
     let prefixes = Vec::from_iter((0..=order.len()).map(|end| set(&order[..end])));
     let left =
         || (0..all.len()).filter(|txn| done >> txn & 1 == 0 && all[*txn].outcome != Kind::Fail);
+
     left().all(|txn| all[txn].outcome == Kind::Info)
         || left().any(|next| {
             let txn = &all[next];
@@ -93,6 +95,7 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
             let needed = (0..all.len())
                 .filter(|place| must_see(&all[*place]))
                 .fold(0, |set, place| set | 1 << place);
+
             let is_closed = |seen: &u64| {
                 order.iter().all(|(place, past)| seen >> place & 1 == 0 || past & !seen == 0)
             };
@@ -104,6 +107,7 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
                 _ if level.ends_with("snapshot-isolation") => prefixes.clone(),
                 _ => vec![done],
             };
+
             let is_legal = |seen: &u64| match level.ends_with("read-committed") {
                 true => reads_committed(
                     txn,
@@ -111,6 +115,7 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
                 ),
                 false => runs_on(txn, rows(*seen), level == "repeatable-read"),
             };
+
             let sets = allowed.into_iter().filter(|seen| needed & !seen == 0).filter(is_legal);
             // Only in a causal execution does it matter later which set was seen.
             let mut sets = sets.take(if level == "causal" { usize::MAX } else { 1 });
@@ -125,11 +130,13 @@ fn draw(seed: u64) -> Vec<Txn> {
     let mut all = Vec::<Txn>::new();
     let mut inserted = 0;
     let mut deleted = 0;
+
     for number in 0..3 + below(3) {
         let seen = all.iter().filter(|txn| txn.outcome != Kind::Fail && below(4) > 0);
         let mut rows = seen.flat_map(|txn| &txn.steps).fold(0, apply);
         let outcome =
             *[Kind::Fail, Kind::Info, Kind::Info].get(below(10) as usize).unwrap_or(&Kind::Ok);
+
         let mut steps = Vec::new();
         let before = (inserted, deleted);
         for _ in 0..1 + below(4) {
@@ -148,9 +155,11 @@ fn draw(seed: u64) -> Vec<Txn> {
             });
             rows = apply(rows, &steps[steps.len() - 1]);
         }
+
         if outcome == Kind::Fail {
             (inserted, deleted) = before;
         }
+
         let start = 2 * number + below(4);
         let wanted = below(2);
         let is_free = all
@@ -180,6 +189,7 @@ fn every_level_agrees_with_the_oracle() {
     let count =
         std::env::var("ORACLE_HISTORIES").map_or(1000, |text| text.parse().expect("a number"));
     let mut strongest = std::collections::BTreeMap::new();
+
     for seed in 0..count {
         let all = draw(seed);
         let history = record(&all);
@@ -200,6 +210,7 @@ fn every_level_agrees_with_the_oracle() {
             }
         }
     }
+
     println!("histories by their strongest level: {strongest:?}");
     assert!(strongest.len() >= 6, "{strongest:?}");
 }

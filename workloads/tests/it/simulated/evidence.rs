@@ -66,6 +66,7 @@ fn an_opening_that_cannot_finish_leaves_the_run_to_the_usual_operations() {
         Completion::Fail { .. } => Completion::Fail { error: "overloaded".to_owned() },
         other => other,
     });
+
     let keys = events.iter().filter_map(|event| event.key.as_ref());
     assert!(keys.filter(|key| key.starts_with("k9000")).count() < events.len() / 20);
     assert_eq!(unseen_in(events), ["cas-refused"]);

@@ -114,6 +114,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
     let mut processes = 0..;
     let mut process: Vec<u64> = processes.by_ref().take(WORKERS).collect();
     let mut invoked = 0;
+
     for now in 0.. {
         // At each time, operations take effect first. Then operations complete, and then new ones are invoked.
         for flight in busy.iter_mut().flatten().chain(&mut late) {
@@ -121,6 +122,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
                 flight.answer = Some(store.apply(&flight.invocation));
             }
         }
+
         for worker in 0..WORKERS {
             let caller = Caller { worker, reads_only: worker == 0 };
             if busy[worker].as_ref().is_some_and(|flight| flight.end == now) {
@@ -139,6 +141,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
                 invoked += 1;
             }
         }
+
         if invoked == operations && busy.iter().all(Option::is_none) {
             break;
         }

@@ -97,6 +97,7 @@ impl SimulatedRun {
             let key = invocation.key.clone();
             events.push(Event { index, time, process, kind, f, key, value, node, error });
         };
+
         record(Kind::Invoke, invocation.value.clone(), None);
         let completion = workloads::perform(self.workload, client, invocation, Duration::MAX).await;
         match completion.clone() {

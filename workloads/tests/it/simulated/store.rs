@@ -62,8 +62,10 @@ impl StoreState {
         if !guards.iter().all(holds) && !self.errs(Defect::IgnoresGuards) {
             return None;
         }
+
         steps.pop_if(|last| self.errs(Defect::LosesWrite) && !matches!(last, StoreStep::Read(_)));
         self.revision += u64::from(!self.errs(Defect::ReusesRevision));
+
         let mut reads = Vec::new();
         for step in steps {
             match step {

@@ -25,6 +25,7 @@ fn without_a_promise_all_levels_are_judged() {
 #[test]
 fn the_promise_of_the_header_decides() {
     for (promise, expected) in [
+        // A write skew violates only the serializable levels.
         ("snapshot-isolation", Verdict::Valid),
         ("serializable", Verdict::Invalid),
         ("linearizable", Verdict::Invalid),
@@ -56,6 +57,7 @@ const MISSED_CAUSE: [Txn; 3] = [
 fn other_models_forbid_their_own_anomalies() {
     use Verdict::{Invalid, Valid};
     for (model, expected) in [
+        // The columns are a write skew, a lost update and a missed cause.
         ("strong-serializable", [Invalid, Invalid, Invalid]),
         ("PL-3", [Invalid, Invalid, Invalid]),
         ("1SR", [Invalid, Invalid, Invalid]),

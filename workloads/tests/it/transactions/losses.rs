@@ -53,10 +53,15 @@ fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
     let old = r#"[["r","x",[1]]]"#;
     let new = r#"[["r","x",[1,2]]]"#;
     for (reads, seems_lost) in [
+        // The append has been missing only for a moment.
         (vec![(110, READ, old), (200, READ, old), (300, READ, old)], false),
+        // It is missing for 30 s.
         (vec![(110, READ, old), (30_000, READ, old)], true),
+        // It shows in the end.
         (vec![(30_000, READ, old), (40_000, READ, new)], false),
+        // It was shown just before the last read.
         (vec![(30_000, READ, new), (30_100, READ, old)], false),
+        // It was shown only long before the last read.
         (vec![(110, READ, new), (30_000, READ, old)], true),
     ] {
         let (outcome, text) = told(&list("serializable", &reads));
@@ -72,6 +77,7 @@ fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
 fn without_times_several_reads_must_lack_the_append() {
     let stale = |at| (at, at, at + 1, READ, r#"[["r","x",[]]]"#);
     let transactions = [(0, 0, 1, APPEND[0], APPEND[0]), stale(2), stale(4)];
+    // One stale read is too few, and two are enough.
     for (count, seems_lost) in [(2, false), (3, true)] {
         let history = history("append", r#","consistency":"serializable""#, &transactions[..count]);
         assert_eq!(told(&history).1.contains("the last 2 reads"), seems_lost);
@@ -106,6 +112,7 @@ fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
     let old = r#"[["r","x",[1]]]"#;
     let new = r#"[["r","x",[1,2]]]"#;
     for history in [
+        // One node has the append, or the read began before the append was acknowledged.
         list("serializable", &[(9_000, FINAL, new), (19_000, FINAL, old)]),
         list("serializable", &[(9_000, FINAL, old), (19_000, FINAL, new)]),
         list("serializable", &[(100, FINAL, old)]),
@@ -113,6 +120,7 @@ fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
         let (outcome, text) = told(&history);
         assert!(outcome == Verdict::Valid && !text.contains("lost"), "{text}");
     }
+
     for model in ["eventual", "pram", "read-your-writes"] {
         let (outcome, text) = told(&list(model, &[(110, FINAL, old)]));
         assert!(outcome == Verdict::Valid && text.contains("seems lost: no final read"), "{text}");
@@ -134,15 +142,20 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
     let two = r#"[["r","x",2]]"#;
     let three = r#"[["r","x",3]]"#;
     for (level, rest, outcome, words) in [
+        // Both updates were built on the 1 that remains.
         (
             "read-committed",
             vec![update(10, 0), update(20, 1), last(one)],
             Verdict::Invalid,
             "2 acknowledged writes are lost",
         ),
+        // The last update remains.
         ("read-committed", vec![update(10, 0), update(20, 1), last(three)], Verdict::Valid, ""),
+        // One node has the update.
         ("read-committed", vec![update(10, 0), last(one), last(two)], Verdict::Valid, ""),
+        // Concurrent updates may overwrite each other.
         ("read-committed", vec![update(10, 0), update(10, 2), last(three)], Verdict::Valid, ""),
+        // The later update missed the earlier one, which this level allows.
         (
             "read-committed",
             vec![update(10, 0), update(20, 2), last(three)],
@@ -150,6 +163,7 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
             "write of 2 to key x seems lost",
         ),
         ("read-uncommitted", vec![update(10, 0), last(one)], Verdict::Invalid, "lost"),
+        // A blind write may be ordered before the one that remains.
         ("serializable", vec![(10, WRITE[1], ""), last(one)], Verdict::Valid, "seems lost"),
         ("serializable", vec![(10, WRITE[1], ""), last(two)], Verdict::Valid, ""),
         ("serializable", vec![(0, WRITE[1], ""), last(one)], Verdict::Valid, ""),
@@ -183,8 +197,11 @@ fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
     let asked = r#"[["r",10,null]]"#;
     let stale = r#"[["r",10,[]]]"#;
     for (recovered, nodes, outcome) in [
+        // Both nodes answered, and n1 showed a later append.
         (r#"[["r",1,[1]]]"#, 2, Verdict::Invalid),
+        // The third node did not answer.
         (r#"[["r",1,[1]]]"#, 3, Verdict::Valid),
+        // No node is known to be up to date.
         (r#"[["r",1,[]]]"#, 2, Verdict::Valid),
     ] {
         let steps = [
@@ -194,6 +211,7 @@ fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
             (30, asked, stale),
             (40, asked, stale),
         ];
+
         let mut history = timed("append", "read-committed", &steps);
         for (operation, node) in history.operations.iter_mut().zip([1, 1, 1, 1, 2]) {
             operation.node = Some(NodeId(node));
@@ -220,6 +238,7 @@ fn replicas_need_only_be_read_atomic_and_the_primary_keeps_its_level() {
         (0, r#"[["r","y",null],["append","x",1]]"#, r#"[["r","y",[]],["append","x",1]]"#),
     ];
     for (steps, node, words) in [
+        // Node 1 is the primary, and node 2 a replica.
         (&long_fork, 2, "the transactions are serializable, and reads on replicas are read-atomic"),
         (&long_fork, 1, "not serializable"),
         (&torn, 2, "not read-atomic"),

@@ -91,11 +91,15 @@ fn eventual_consistency_needs_final_reads_that_agree() {
     let short = r#"[["r","x",[1]]]"#;
     let start = [(0, r#"[["append","x",1]]"#), (0, r#"[["append","x",2]]"#), (0, swapped)];
     for (end, expected) in [
+        // Client 9 makes final reads. Only these must agree, in order and in length.
         (&[(9, all), (9, all)][..], Valid),
         (&[(9, all), (9, swapped)], Invalid),
         (&[(9, all), (9, short)], Invalid),
+        // An append came between the final reads.
         (&[(9, all), (0, r#"[["append","x",3]]"#), (9, r#"[["r","x",[1,2,3]]]"#)], Valid),
+        // A repeated element is wrong in any read.
         (&[(0, r#"[["r","x",[1,1]]]"#), (9, all), (9, all)], Invalid),
+        // There are no final reads.
         (&[(1, all), (1, all)], Unknown),
     ] {
         assert_eq!(
@@ -104,6 +108,7 @@ fn eventual_consistency_needs_final_reads_that_agree() {
             "{end:?}"
         );
     }
+
     let steps = [(0, r#"[["w","x",1]]"#), (9, r#"[["r","x",1]]"#), (9, r#"[["r","x",null]]"#)];
     let (_, text) = told(&serial("rw-register", "eventual", &steps));
     assert!(

@@ -40,15 +40,21 @@ fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
         r#"[["r","x",1],["w","x",2],["r","y",null],["w","y",5]]"#,
     );
     for (steps, expected, words) in [
+        // The recorder may sort its answers, unless another answer keeps its order.
         (vec![sorted], Verdict::Unknown, "invocations, not"),
         (vec![sorted, in_order], Verdict::Invalid, "answers"),
+        // The order across keys does not matter here.
         (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#)], Verdict::Valid, ""),
         (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#), in_order], Verdict::Valid, ""),
+        // A stale read or another written value is wrong in any order.
         (vec![(other_key, r#"[["r","x",null],["w","y",2]]"#)], Verdict::Invalid, "G-single"),
         (vec![(other_key, r#"[["r","x",1],["w","y",9]]"#)], Verdict::Invalid, "answers"),
+        // On one key, the order decides whether the read is right.
         (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#)], Verdict::Unknown, "invocations, not"),
         (vec![(same_key, r#"[["r","x",2],["w","x",2]]"#)], Verdict::Unknown, "completions, not"),
+        // This read is wrong in both orders.
         (vec![(same_key, r#"[["r","x",null],["w","x",2]]"#)], Verdict::Invalid, "not strict"),
+        // Another answer keeps its order and its writes, so the recorder has no such habit.
         (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#), in_order], Verdict::Invalid, "answers"),
         (vec![(other_key, r#"[["r","x",1]]"#), in_order], Verdict::Invalid, "answers 1"),
     ] {
@@ -58,6 +64,7 @@ fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
             "{steps:?}: {judged:?}"
         );
     }
+
     let without_writes = [(WRITE.0, "[]"), (other_key, r#"[["r","x",1]]"#), only_read];
     assert_eq!(judge(&serial("rw-register", "", &without_writes)).judgement.ruling, Verdict::Valid);
     let run = serial("rw-register", r#","seed":"7""#, &without_writes);
@@ -115,8 +122,10 @@ fn a_start_value_may_be_written_again() {
 fn an_invented_value_is_not_taken_for_the_start() {
     let late = judge(&serial("rw-register", "", &[WRITE, (r#"[["r","x"]]"#, r#"[["r","x",99]]"#)]));
     assert_eq!(level_verdict(&late, "read-uncommitted"), Verdict::Invalid);
+
     let both = r#"[["r","x",null],["r","y",null]]"#;
     for answers in [
+        // A key has two values that no transaction wrote, or only one key has such a value.
         [r#"[["r","x",0],["r","y",0]]"#, r#"[["r","x",99],["r","y",0]]"#],
         [r#"[["r","x",99],["r","y",0]]"#, r#"[["r","x",0],["r","y",0]]"#],
         [r#"[["r","x",null],["r","y",99]]"#, r#"[["r","x",null],["r","y",99]]"#],
@@ -124,8 +133,11 @@ fn an_invented_value_is_not_taken_for_the_start() {
         let judged = judge(&serial("rw-register", "", &answers.map(|answer| (both, answer))));
         assert!(judged.judgement.violations[0].sentences[0].contains("99"), "{judged:?}");
     }
+
     for (answer, expected) in [
+        // Both lists may have begun with 7.
         (r#"[["r","x",[7]],["r","y",[7]]]"#, Verdict::Unknown),
+        // Only one list has the 7.
         (r#"[["r","x",[7]],["r","y",[]]]"#, Verdict::Invalid),
     ] {
         assert_eq!(judge(&serial("append", "", &[(both, answer)])).judgement.ruling, expected);
@@ -142,6 +154,7 @@ fn an_excerpt_may_lack_the_writers_of_what_it_reads() {
     let lost = ["[:r :a 10] [:w :a 1]", "[:r :a 10] [:w :a 2]", "[:r :a 30]"];
     let skew_from_start = ["[:r :a 10] [:w :b 1]", "[:r :b 10] [:w :a 2]"];
     for (transactions, expected) in [
+        // An anomaly among the transactions of the excerpt counts. An unwritten value alone does not.
         (&skew[..], Verdict::Invalid),
         (&skew[..1], Verdict::Unknown),
         (&lost[..], Verdict::Invalid),

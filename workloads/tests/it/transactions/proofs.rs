@@ -52,6 +52,7 @@ fn the_order_of_two_writes_to_a_register_has_a_reason() {
         ];
         judge(&history("rw-register", "", &transactions)).judgement.violations.remove(0).sentences
     };
+
     assert_eq!(
         sentences([2, 3])[..3],
         [
@@ -60,6 +61,7 @@ fn the_order_of_two_writes_to_a_register_has_a_reason() {
             "No order of these transactions fits all of this. T3 should have seen T2's write, but did not.",
         ]
     );
+
     // Process order suffices here, but leaves both orders of the writes open.
     let cases = sentences([0, 1]);
     assert!(
@@ -128,6 +130,7 @@ fn two_spellings_of_a_key_or_value_are_named() {
         let text = judge(&with_read(asked, answered)).judgement.violations[0].sentences.concat();
         assert!(text.contains(advice), "{text}");
     }
+
     let history = with_read(r#"[["r",1,null]]"#, r#"[["r","1",[4]]]"#);
     let refused = by_name("append").expect("a workload").judge(&history, &options());
     assert!(refused.is_err_and(|error| error.to_string().contains("record each key in one way")));

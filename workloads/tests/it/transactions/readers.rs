@@ -48,6 +48,7 @@ fn both_readers_agree() {
                 (Format::Edn, recorded.edn(true)),
                 (Format::Edn, recorded.edn(false)),
             ];
+
             for (format, text) in texts {
                 let history = match format {
                     Format::Jsonl => read_jsonl(text.as_bytes()),
@@ -58,6 +59,7 @@ fn both_readers_agree() {
                     verdicts[2] += 1;
                     continue;
                 };
+
                 let expected = verdict(&history);
                 assert_eq!(shown(&judged, &part), shown(&expected, &history), "{seed}\n{text}");
                 warned += judged.warnings.len();
@@ -65,6 +67,7 @@ fn both_readers_agree() {
             }
         }
     }
+
     let [invalid, valid, left] = verdicts;
     assert!(invalid > 100 && valid > 100 && left < 200 && warned > 10, "{verdicts:?} {warned}");
 }
@@ -97,17 +100,21 @@ fn files_of_other_recorders_are_streamed() {
         r#"{"index":999,"time":999,"process":"nemesis","type":"info","f":"kill","value":{"a":1}}"#;
     let exception = r#":exception #error {:via [{:message "a \"}\""}], :at (a \])}, :f"#;
     let texts = [
+        // No last end of line, Windows line ends with empty lines, and spaces.
         (Format::Jsonl, jsonl.trim_end().to_owned()),
         (Format::Jsonl, jsonl.replace('\n', "\r\n\r\n")),
         (Format::Jsonl, jsonl.replace(",\"", ", \"").replace(':', ": ")),
+        // Another order of the fields, an escaped quote, and an event of the nemesis.
         (Format::Jsonl, jsonl.replace(r#""f":"txn","#, "").replace(r#""n1""#, r#""n1","f":"txn""#)),
         (Format::Jsonl, jsonl.replace(r#""fail","#, r#""fail","error":"a \"b\"","#)),
         (Format::Jsonl, format!("{jsonl}{nemesis}\n")),
+        // Reads without an argument, events of the nemesis, and an exception.
         (Format::Edn, edn.replace(" nil]", "]")),
         (Format::Edn, format!("{{:type :invoke, :f :start, :process :nemesis}}\n{edn}")),
         (Format::Edn, format!("{{:type :info, :value {{1 #{{2}}}}, :process :nemesis}}\n{edn}")),
         (Format::Edn, edn.replace(":info, :f", &format!(":info, {exception}"))),
     ];
+
     for (format, text) in texts {
         assert!(text != jsonl && text != edn);
         let history =

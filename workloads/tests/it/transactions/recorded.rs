@@ -53,6 +53,7 @@ impl Recorded {
         let mut begun = 0;
         let mut time = 0;
         let mut value = 0;
+
         while begun < count || open.iter().any(Option::is_some) {
             time += random.below(3);
             let client = random.below(PROCESSES as u64) as usize;
@@ -67,6 +68,7 @@ impl Recorded {
                 }
                 continue;
             };
+
             let kind = match random.below(12) {
                 0 => "fail",
                 1 => "info",
@@ -81,6 +83,7 @@ impl Recorded {
             }
             events.push((time, process, kind, answered));
         }
+
         Self { workload, events }
     }
 

@@ -67,9 +67,11 @@ impl Process {
         let stdin = child.take_async_stdin()?;
         let stdout = child.take_async_stdout()?;
         let stderr = child.take_async_stderr()?;
+
         let stderr_tail = Arc::new(Mutex::new(Tail::new(STDERR_LIMIT_BYTES)));
         let stderr_task =
             tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));
+
         let mut process = Self {
             child,
             stdin: None,
@@ -80,6 +82,7 @@ impl Process {
             stderr_tail,
             stderr_task,
         };
+
         let Some(init) = init else { return Ok(process) };
         // The pipe is still empty, so this write does not block.
         let line = format!("{init}\n");

@@ -132,6 +132,7 @@ impl ChildClient {
         let init = protocol::init(pinned, &settings.addresses, settings.attempt, settings.workload);
         let nodes = settings.addresses.keys().copied().collect();
         let has_model = settings.workload == workloads::ExternalModel::NAME;
+
         let mut client = Self {
             program,
             init,
@@ -145,6 +146,7 @@ impl ChildClient {
             id: 0,
             answered: None,
         };
+
         // The pipes of a process need a runtime.
         if tokio::runtime::Handle::try_current().is_ok() {
             client.conversation = client.start().ok();
@@ -222,6 +224,7 @@ impl ChildClient {
         deadline: Instant,
     ) -> Result<R::Output, ClientError> {
         self.answered = None;
+
         // Wait for at most half of the time. If the process is not ready by then, a later operation
         // can still use it.
         let ready_deadline =
@@ -234,6 +237,7 @@ impl ChildClient {
         let Some(mut conversation) = ready else {
             return Err(ClientError::definite(NOT_READY, "it is not ready yet"));
         };
+
         conversation.asked += 1;
         self.id += 1;
         let mut fields = operation.fields();
@@ -243,6 +247,7 @@ impl ChildClient {
             fields["repeat"] = is_repeat.into();
         }
         let request = protocol::request(self.id, fields);
+
         let reply = timeout_at(deadline, conversation.ask(&request, &*self.notes)).await;
         let (code, why) = match reply {
             Ok(Reply::Line(line)) => match self.parse_answer(&line, &mut conversation, operation) {
@@ -273,6 +278,8 @@ impl ChildClient {
             }
             Err(_) => return Err(self.give_up(conversation, &request)),
         };
+
+        // The process broke the protocol or ended, so the outcome is unknown.
         let stderr_lines = conversation.process.last_stderr_lines(STDERR_LIMIT).await;
         self.report_finding(why.clone(), stderr_lines, Some(&request));
         drop(conversation);

@@ -142,10 +142,12 @@ pub(super) fn answer<R: Request>(
         Some(answered_id) => return Err(format!("answers {answered_id}, and {id} was asked")),
         None => return Err("has no `id`".to_owned()),
     }
+
     let node = match fields.get("node") {
         None | Some(Value::Null) => None,
         Some(name) => Some(known_node(name, nodes)?),
     };
+
     let error = || match fields.get("error").and_then(Value::as_str) {
         Some(error) if !error.is_empty() => Ok(error),
         _ => Err("has no `error` string".to_owned()),
@@ -160,6 +162,7 @@ pub(super) fn answer<R: Request>(
         Some("info") => Err(refused(ErrorClass::Indefinite, error()?)),
         _ => return Err("has no `type` that is \"ok\", \"fail\" or \"info\"".to_owned()),
     };
+
     Ok(ClientAnswer { outcome, node, reuse: fields.get("reuse").and_then(Value::as_bool) })
 }
 
@@ -281,6 +284,7 @@ mod tests {
         assert_eq!(init(None, &nodes, Duration::from_millis(500), "kv"), expected);
         assert!(init(None, &nodes, Duration::ZERO, "bank").contains(r#""initial":{"a":10,"#));
         assert!(init(Some(NodeId(1)), &nodes, Duration::ZERO, "kv").contains(r#""node":"n1""#));
+
         let delete = KvOperation::Delete { key: "a\"b".to_owned() };
         for (operation, expected) in [
             (read(), r#"{"f":"read","id":7,"key":"k"}"#),
@@ -310,6 +314,7 @@ mod tests {
                 "{line}"
             );
         }
+
         let named = heard(r#"{"id":7,"type":"ok","node":"n2"}"#, &write()).unwrap();
         assert_eq!(named.node, Some(NodeId(2)));
     }
@@ -366,9 +371,12 @@ mod tests {
         let mut codes = ErrorCodes::new();
         assert_eq!(codes.code(&"x".repeat(90)), format!("{}…", "x".repeat(80)));
         assert_eq!(codes.code("E11000"), "E11000");
+
+        // Once many codes are known, numbers are masked. Later, all new codes become `other`.
         let last = (0..100).map(|slot| codes.code(&format!("MOVED {slot}"))).last();
         assert_eq!((last, codes.code("conflict")), (Some("MOVED #"), "conflict"));
         assert_eq!((1..80).map(|length| codes.code(&"y".repeat(length))).last(), Some("other"));
+
         assert_eq!(quoted("a\t\"b\""), "`a\\t\"b\"`");
         assert_eq!(quoted(&"x".repeat(201)).chars().count(), 203);
     }

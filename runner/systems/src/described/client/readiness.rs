@@ -39,6 +39,7 @@ impl ChildClient {
                     ClientError::definite("client-not-started", why)
                 })?,
             };
+
             let why = match self.readiness(&mut conversation) {
                 Readiness::Ready => {
                     self.conversation = Some(conversation);
@@ -73,6 +74,7 @@ impl ChildClient {
                     why
                 }
             };
+
             if conversation.asked == 0 {
                 drop(conversation);
                 sleep(PAUSE).await;

@@ -85,6 +85,7 @@ async fn a_client_that_keeps_to_it_is_asked_again_and_again() {
     ];
     let line = format!("echo hello >&2; {}", answering(&lines));
     let (mut client, notes) = client(&line, Route::Leader);
+
     assert_eq!(client.node(), None);
     assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
     assert_eq!(client.node(), Some(NodeId(2)));
@@ -93,6 +94,7 @@ async fn a_client_that_keeps_to_it_is_asked_again_and_again() {
     assert!(unknown("cut")(&client.call(&write(3), PATIENCE).await));
     let read = KvOperation::Read { key: "k".to_owned() };
     assert_eq!(client.call(&read, PATIENCE).await, Ok(KvAnswer::Value(Some(7))));
+
     until("the log", || notes.said.lock().as_slice() == b"hello\n").await;
     drop(client);
     assert_eq!(notes.findings(), Vec::<String>::new());
@@ -156,6 +158,7 @@ async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
         );
         std::fs::create_dir_all(flag.parent().unwrap()).unwrap();
         let (mut client, notes) = client(&line, Route::Leader);
+
         let ended = client.call(&write(1), PATIENCE).await;
         assert!(unknown(code)(&ended), "{does}: {ended:?}");
         assert_eq!(client.call(&write(2), PATIENCE).await, Ok(KvAnswer::Done), "{does}");
@@ -275,6 +278,7 @@ async fn a_process_says_whether_it_may_be_reused() {
     ];
     let (mut client, _notes) = client(&answering(&lines), Route::Leader);
     assert!(client.is_reusable(), "it has done nothing yet");
+    // No reuse by default. After that, the latest `reuse` holds.
     for expected in [false, true, true, false] {
         assert!(unknown("cut")(&client.call(&write(1), PATIENCE).await));
         assert_eq!(client.is_reusable(), expected);
@@ -285,6 +289,7 @@ async fn a_process_says_whether_it_may_be_reused() {
 #[tokio::test]
 async fn a_late_answer_is_skipped_and_only_an_info_costs_the_process() {
     for (late, is_kept) in [
+        // The process is kept after a definite answer, or if it allows reuse.
         (r#""type":"ok""#, true),
         (r#""type":"info","error":"cut","reuse":true"#, true),
         (r#""type":"info","error":"cut""#, false),

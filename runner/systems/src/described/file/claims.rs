@@ -95,12 +95,14 @@ impl Claims {
         faults.survives_downgrade = self.survives_downgrade;
         faults.has_grpc_peers = self.has_grpc_peers;
         faults.survives_replays = self.survives_replays;
+
         if self.has_grpc_peers {
             faults.capabilities.push(Capability::Message);
         } else {
             let why = "it needs nodes that call each other by gRPC without TLS, and `grpc_peers = true` in their file";
             faults.rule_out(Capability::Message, why);
         }
+
         if self.durable && !self.lists_capabilities {
             faults.capabilities.push(Capability::Disk);
             let why =
@@ -201,6 +203,7 @@ mod tests {
             let budget = claims.extend(Budget { down: 2, crash: 2, ..Budget::default() }, 5);
             (budget.crash, budget.damaged, profile.faults.capabilities.contains(&Capability::Disk))
         };
+
         assert_eq!(claimed(""), (2, 0, false));
         assert_eq!(claimed("durable = true"), (5, 0, true));
         assert_eq!(claimed("durable = true\npowers = ['kill']"), (5, 0, false));

@@ -232,6 +232,7 @@ impl Description {
                 "line {line}: `{word}`: `{{address:{node}}}` refers to a node that does not exist; with `--nodes {nodes}` {there}"
             ));
         }
+
         self.check_voters(nodes)?;
         if self.kinds.len() > 1 {
             return self.check_kinds(nodes);

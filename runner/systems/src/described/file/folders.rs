@@ -51,6 +51,7 @@ impl Folders {
     ) -> (Vec<&'static str>, Vec<PathBuf>) {
         let words = self.client_texts.iter().flat_map(|text| text.split_whitespace());
         let scripts = words.filter_map(|word| script(word, here));
+
         let mut texts: Vec<String> = Vec::new();
         // With `own_folders`, the paths that the file names are meant to be lost in a power loss.
         if self.own.is_none() {
@@ -61,6 +62,7 @@ impl Folders {
         texts.push(here.display().to_string());
         let all = texts.join("\n");
         let all = all.replace("/var/run", "/run");
+
         let mut own = Vec::new();
         let mut needed = Vec::new();
         for folder in VOLATILE_FOLDERS {
@@ -73,6 +75,7 @@ impl Folders {
             }
             needed.extend(existing);
         }
+
         (self.own.clone().unwrap_or(own), needed)
     }
 }
@@ -128,26 +131,34 @@ mod tests {
         let here = tempfile::tempdir_in("/tmp").unwrap();
         let here = here.path();
         std::fs::write(here.join("a.py"), "connect('/dev/shm/ring')").unwrap();
+
         let cases = [
+            // The second column has the folders that each node gets for itself. These paths only resemble them.
             ("start = ['{folder}/tmp/a', '/var/tmp', '/runner'] # /tmp/a", "/run /tmp /dev/shm"),
+            // A path in a folder keeps that folder shared, however the path is written.
             ("start = ['--socket=unix:///tmp/{node}.sock']", "/run /dev/shm"),
             ("start = 'a -k/tmp'", "/run /dev/shm"),
             ("start = 'a ${TMPDIR:-/tmp}/a'", "/run /dev/shm"),
+            // `/var/run` is another name for `/run`.
             ("files.a = 'pid /var/run/a.pid'", "/tmp /dev/shm"),
+            // The script of a client is searched too, but not that of a node.
             ("client = ['python3', '{here}/a.py']", "/run /tmp"),
             ("start = ['python3', '{here}/a.py']", "/run /tmp /dev/shm"),
+            // `own_folders` overrides the search.
             ("start = 'a /tmp/a.lock'\nown_folders = ['/tmp']", "/tmp"),
         ];
         for (text, wanted) in cases {
             let (own, needed) = read_with(text).unwrap().folders.choose(here, std::iter::empty());
             assert_eq!((own.join(" "), needed), (wanted.to_owned(), vec![here.into()]), "{text}");
         }
+
         let other = tempfile::tempdir_in("/tmp").unwrap();
         for (key, is_shared) in [("", true), ("own_folders = ['/tmp']", false)] {
             let text = format!("start = 'a {}/a.lock'\n{key}", other.path().display());
             let (_, needed) = read_with(&text).unwrap().folders.choose(here, std::iter::empty());
             assert_eq!(needed.contains(&other.path().into()), is_shared, "{text}");
         }
+
         let why = read_with("own_folders = ['/var']").unwrap_err();
         assert_eq!(why, "line 1: `own_folders`: `/var` is not one of /run, /tmp, /dev/shm");
     }

@@ -194,9 +194,11 @@ fn node(
     let wrong = |why: String| (name.span().start, format!("`node.{}`: {why}", name.get_ref()));
     let node = name.get_ref().parse::<NodeId>().ok().filter(|node| node.0 > 0);
     let node = node.ok_or_else(|| wrong("expected the name of a node, such as `n1`".to_owned()))?;
+
     for word in &table.first_args {
         check_word(word, context.names(Scope::Node)).map_err(wrong)?;
     }
+
     let mut variables = BTreeMap::new();
     for (name, value) in &table.variables {
         let in_node = |why| (value.span().start, format!("`node.{node}`: {why}"));
@@ -207,6 +209,7 @@ fn node(
             "`{unknown}` needs a default for the other nodes, in `[variables]`"
         )));
     }
+
     let keys = NodeKeys {
         start: context.optional(&format!("node.{node}.start"), table.start, Scope::Node)?,
         restart: context.optional(&format!("node.{node}.restart"), table.restart, Scope::Node)?,

@@ -65,6 +65,7 @@ fn fault(
     let key = format!("faults.{}", name.get_ref());
     let wrong = |why: String| (name.span().start, format!("`{key}`: {why}"));
     let class = class(name.get_ref(), &table, kinds).map_err(wrong)?;
+
     let texts = [
         (Inject, table.inject),
         (Evidence, table.evidence),
@@ -74,6 +75,7 @@ fn fault(
         (Join, table.join),
         (CaughtUp, table.caught_up),
     ];
+
     let given_steps = texts.iter().filter(|(_, text)| text.is_some());
     let mut given_keys = Vec::from_iter(given_steps.map(|(step, _)| step.name()));
     for (setting, is_given) in [
@@ -86,6 +88,7 @@ fn fault(
         }
     }
     check_keys(name.get_ref(), &given_keys).map_err(wrong)?;
+
     let mut commands = Vec::new();
     for (step, text) in texts {
         let command = context.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
@@ -93,6 +96,7 @@ fn fault(
             commands.push((step, command));
         }
     }
+
     let limit = table.limit.map(|value| limit(&format!("{key}.limit"), value)).transpose()?;
     Ok(OwnFault { class, commands, limit: limit.unwrap_or(COMMAND_LIMIT) })
 }
@@ -105,6 +109,7 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
                 .to_owned(),
         );
     }
+
     let loses_node = table.loses_node.unwrap_or(false);
     match table.target {
         None | Some(Target::One | Target::Leader | Target::Follower) => {}
@@ -115,6 +120,7 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
         }
     }
     let lasts = table.lasts.as_deref().map(parse_lasts).transpose()?;
+
     let known: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
     let main_kind = known.first().copied();
     let kind = table.kind.as_deref().or(main_kind);
@@ -123,6 +129,7 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
     }
     // The class names its kind only if there are several.
     let kind = if known.len() > 1 { kind } else { None };
+
     Ok(OwnClass::new(name, kind, loses_node, table.target, lasts))
 }
 
@@ -156,6 +163,7 @@ fn check_keys(name: &str, given: &[&str]) -> Result<(), String> {
         }
         _ => (&["inject", "evidence", "loses_node"], &["heal", "target", "lasts"]),
     };
+
     let takes = format!(
         "it needs {}, and may have {}, kind, limit",
         required.join(", "),

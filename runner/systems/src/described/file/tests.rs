@@ -49,6 +49,7 @@ fn the_manual_has_the_row_of_each_key() {
         let end = start + page[start..].find("\n\n").unwrap();
         page.replace_range(start..end, &String::from_iter(keys.into_iter().map(row_in_manual)));
     }
+
     if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
         std::fs::write(path, &page).unwrap();
     }
@@ -78,6 +79,7 @@ fn a_failover_is_a_duration_within_limits() {
     assert_eq!(read_with("").unwrap().failover, None);
     let none = read_with("failover = 'none'\nudp = true").unwrap();
     assert!(none.failover.is_none() && none.is_leaderless && none.uses_udp);
+
     for (value, why) in [("'0s'", "out of range"), ("'soon'", "not a duration"), ("5", "\"5s\"")] {
         let error = read_with(&format!("failover = {value}")).unwrap_err();
         assert!(error.starts_with("line 1: `failover`: ") && error.contains(why), "{error}");
@@ -91,6 +93,8 @@ fn five_words_are_a_system() {
     assert_eq!(said.main().start, Command::Words(vec!["node".to_owned(), "{data}".to_owned()]));
     assert_eq!(said.client, Some(Command::Line("exec client".to_owned())));
     assert_eq!((&said.main().ports.peers[..], said.main().ports.client), (&[7000][..], Some(7001)));
+
+    // All else has its default.
     assert_eq!(
         (&said.version, said.main().survives),
         (&Version::Unknown, ToleratedFailures::Minority)
@@ -122,6 +126,7 @@ fn the_other_words_say_more() {
         "#
     ))
     .unwrap();
+
     assert!(matches!(said.version, Version::Command(_)));
     assert_eq!(said.needs["node"], "its-package");
     assert!(said.main().stop.is_some() && said.main().probe.is_some());
@@ -212,6 +217,7 @@ fn every_mistake_is_told_with_its_line_and_what_was_expected() {
     for line in ADDED_MISTAKES {
         tell(line, &format!("{LEAST}{line}"));
     }
+
     let (others, ports) = LEAST.split_at(LEAST.find("ports").unwrap());
     assert!(ports.starts_with("ports"));
     for line in [
@@ -228,11 +234,13 @@ fn every_mistake_is_told_with_its_line_and_what_was_expected() {
     ] {
         tell(line, &format!("{others}{line}"));
     }
+
     for (word, other) in
         [("\"tiny\"", "\"Tiny\""), ("{data}", "{dat}"), ("\"one register\"", "\"\"")]
     {
         tell(&format!("{other} for {word}"), &LEAST.replace(word, other));
     }
+
     let expected = include_str!("mistakes.txt");
     assert!(told == expected, "testdata is not what is told now:\n{told}");
 }
@@ -257,6 +265,7 @@ fn a_mistake_in_a_table_blames_its_own_key() {
         let error = read(&format!("{others}{lines}")).unwrap_err();
         assert!(error.starts_with(told), "{lines}: {error}");
     }
+
     let unclosed = read(&LEAST.replace("{data}\"]", "{data}\"")).unwrap_err();
     assert!(unclosed.contains("the value of `start` from line 3"), "{unclosed}");
     assert!(read(&format!("{LEAST}[environment]\nname = 'a'\nuser = 'b'")).is_ok());

@@ -112,6 +112,7 @@ impl Lifecycle {
                 accounts.insert(user.clone(), account);
             }
         }
+
         let hosts = Arc::new(HostNames::new(project.as_deref()));
         let mut lifecycle = Self {
             description,
@@ -125,6 +126,7 @@ impl Lifecycle {
             failed_stop: Mutex::default(),
             proto_files: Mutex::default(),
         };
+
         lifecycle.has_certificates =
             CERTIFICATES.iter().any(|(name, _)| lifecycle.uses_built_in(name));
         lifecycle.has_folders = lifecycle.project.is_none()
@@ -430,17 +432,20 @@ impl Lifecycle {
         if found.as_ref().is_some_and(|account| account.uid == nix::unistd::geteuid().as_raw()) {
             return Ok(None);
         }
+
         if !is_root() {
             return Ok(Some(format!(
                 "the nodes run as you, because only root can run them as `{user}`"
             )));
         }
+
         let account = found.ok_or_else(|| {
             Failure::usage(format!(
                 "system `{system}` runs as the user `{user}`, which does not exist"
             ))
             .hint("install the package that creates this user, or write `user = \"nobody\"`")
         })?;
+
         let mut commands = self.description.lifecycle.node_commands().chain(kind.node_commands());
         let uses_here = self.texts_use("here") || commands.any(|command| command.uses("here"));
         if uses_here && account.is_locked_out_of(here) {
@@ -471,6 +476,7 @@ impl Lifecycle {
         if let Some(kind) = kind {
             environment.extend(kind.environment.clone());
         }
+
         if let (Some(project), Some(service)) = (&self.project, command.service()) {
             let container = if service == OWN_CONTAINER
                 && let Some(node) = values.node()
@@ -484,6 +490,7 @@ impl Lifecycle {
             let id = project.id(&container).unwrap_or_default();
             return in_container(id, command.to_node_command(values, more, environment));
         }
+
         let command = command.to_node_command(values, more, environment);
         if self.has_folders || self.project.is_some() {
             return NodeCommand { program: anchored(command.program), ..command };

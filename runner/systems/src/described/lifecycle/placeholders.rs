@@ -287,6 +287,7 @@ mod tests {
             "start = ['go', '{certificate}', '{{authority}}']\nvariables.certificate = 'mine'";
         let old = lifecycle(&format!("{text}\nsetup = 'go $HARNESS_CLIENT_KEYS'"), &[]);
         assert_eq!(old.start(&spec(1)).args, ["mine", "{authority}"]);
+
         let mixed = lifecycle(&format!("{text}\nsetup = 'go $HARNESS_CLIENT_KEY'"), &[]);
         assert!(mixed.has_certificates);
         assert_eq!(mixed.start(&spec(1)).args[0], "mine");
@@ -295,15 +296,20 @@ mod tests {
     #[test]
     fn a_text_that_keeps_a_surprising_meaning_gets_a_warning() {
         for (keys, expected) in [
+            // A placeholder that is the whole value is no surprise.
             ("environment.ID = '{node}'", "none"),
             ("environment.ID = '{node}:1'", "the harness fills in `{node}` in `environment.ID`, "),
             ("environment.ID = '{pid}'", "the harness fills in `{pid}` in"),
             ("environment.FORMAT = '{{level}}'", "the harness fills in `{{level}}` in"),
+            // `{all:…}` or a key such as `ready` shows that the file expects placeholders to be filled in.
             ("environment.PEERS = '{here}/{all:{node}:1}'", "none"),
             ("environment.ID = '{node}:1'\nready = 1", "none"),
+            // `{level}` is no placeholder.
             ("environment.FORMAT = '{level}'", "none"),
+            // The text beside the list would appear on only one of its lines.
             ("files.a = 'peer {each:{node}}'", "line 1 of `a`"),
             ("files.a = \"b:\\n- {each:{node}}:1\"", "line 2 of `a`"),
+            // Indentation and a dash are repeated, and brackets enclose the whole list.
             ("files.a = '  - {each:{node}:1}'", "none"),
             ("files.a = 'b = [{each:{number},}] {all:{node}}'", "none"),
         ] {
@@ -322,6 +328,7 @@ mod tests {
         for setup in ["go $ALL $OWNER OWN", "go ${OWN:-a}", "OWN=a; go $OWN"] {
             assert_eq!(file(setup).check_environment(), Ok(()), "{setup}");
         }
+
         let plain =
             lifecycle("start = 'go'\nenvironment.A = '{node}'\nprograms.check = 'go $A'", &[]);
         assert!(plain.check_environment().unwrap_err().contains("have `{node}`"));

@@ -46,6 +46,7 @@ fn a_file_without_these_keys_keeps_the_working_directory() {
     for (more, has_folder) in [
         ("", false),
         ("start_limit = '5m'", false),
+        // A node gets a folder once the file has a step of the lifecycle or uses `{folder}`.
         ("ready = 1", true),
         ("setup = 'x'", true),
         ("environment.HOME = '{folder}'", true),
@@ -62,7 +63,9 @@ fn the_environment_is_filled_whatever_other_keys_a_file_has() {
         ("{node}", Some("n1")),
         ("http://{node}", Some("http://n1")),
         ("{here}/{all:{node}:1}", Some("/here/n1:1,n2:1,n3:1")),
+        // Unknown names stay, and double braces escape.
         ("{level} {{w:1}}", Some("{level} {w:1}")),
+        // No process ID exists before the start, so the variable is left out.
         ("{pid}.log", None),
     ] {
         for more in ["", "ready = 1"] {

@@ -186,10 +186,12 @@ impl ProbeRun {
         let mut silence_limit =
             usual_start_duration.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
         let mut last_heard = Instant::now();
+
         // The first answer is held back for a tick, because it does not count if the command then fails.
         let mut held_answer = None;
         // A power loss leaves the command behind in the old network of its node.
         let first_network = network_inode(program);
+
         while self.last.lock().is_wanted() && network_inode(program) == first_network {
             match timeout(TICK, process.next_line()).await {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
@@ -220,6 +222,7 @@ impl ProbeRun {
                     }
                 }
             }
+
             if last_heard.elapsed() >= silence_limit {
                 return self.check_silent_command(silence_limit);
             }

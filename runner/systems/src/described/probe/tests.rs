@@ -63,6 +63,7 @@ fn a_probe_prints_a_role_and_perhaps_a_term() {
     let told = parse("{\"role\":\"leader\",\"term\":7}\n").unwrap();
     assert_eq!((told.status(), told.state()), (NodeStatus::of(Role::Leader, 7), None));
     assert_eq!(parse(r#"{"role":"leader"}"#).unwrap().status(), NodeStatus::of(Role::Leader, 0));
+    // No JSON, an unknown role, or no role.
     for bad in ["", "leader", r#"{"role":"master"}"#, r#"{"term":1}"#, r#"{"role":"unknown"}"#] {
         assert!(parse(bad).unwrap_err().starts_with("the probe printed `"), "{bad}");
     }
@@ -94,12 +95,14 @@ async fn a_command_is_started_no_more_than_once_a_second() {
     let begin = Instant::now();
     let mut starts: Vec<Duration> = Vec::new();
     script.command.program = PathBuf::from("/absent/probe");
+
     for _ in 0..25 {
         script.until("").await;
         tokio::time::sleep(TICK).await;
         let last = script.answers.of(&script.command);
         starts.extend(last.lock().answer.as_ref().map(|(_, at)| *at - begin));
     }
+
     starts.dedup();
     assert_eq!(Vec::from_iter(starts.iter().map(Duration::as_secs)), [0, 1, 2]);
 }

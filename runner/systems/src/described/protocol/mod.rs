@@ -80,10 +80,12 @@ pub(super) fn clients(
         let why = "`detects_repeats` is claimed, but no write has an id; put `{client}` and `{id}` into the requests of HTTP or gRPC, or remove the claim";
         return Err(table.wrong(why));
     }
+
     let mut clients = ClientProfile { is_standard: true, detects_repeats, ..protocol.clients() };
     if !file.lists_workloads && file.operations.is_none() {
         return Ok(clients);
     }
+
     let all = workloads::all().iter().filter(|workload| clients.supports(**workload));
     let supported: Vec<&str> = all.map(|workload| workload.name()).collect();
     if let Some(name) = file.workloads.iter().find(|name| !supported.contains(name)) {
@@ -91,6 +93,7 @@ pub(super) fn clients(
         let why = format!("this client has no workload `{name}`; in `workloads`, list some of");
         return Err(table.wrong(&format!("{why} {supported}")));
     }
+
     clients.workloads.clone_from(&file.workloads);
     clients.default_workload = super::default_workload(&file.workloads);
     clients.operations = file.operations.clone().or(clients.operations);

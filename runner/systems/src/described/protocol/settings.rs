@@ -55,12 +55,14 @@ impl ProtocolSettings<'_> {
             self.lifecycle.check_client_text(key.text()?).map_err(|why| key.wrong(&why))?;
             key.text().map(str::to_owned)
         };
+
         let verifies = match tls.get("verify") {
             Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
             None => true,
         };
         let authority =
             if verifies { Some(required_path("authority", "authority")?) } else { None };
+
         let identity = match tls.get("certificate").or(tls.get("key")) {
             Some(_) => Some((
                 required_path("certificate", "client_certificate")?,
@@ -68,6 +70,7 @@ impl ProtocolSettings<'_> {
             )),
             None => None,
         };
+
         let name = match tls.get("name") {
             Some(key) => {
                 let name = ServerName::try_from(self.fill(key.text()?));
@@ -75,6 +78,7 @@ impl ProtocolSettings<'_> {
             }
             None => None,
         };
+
         // The paths may hold placeholders, which are filled in only when the settings are used.
         let lifecycle = Arc::clone(self.lifecycle);
         let fill_settings = move || {

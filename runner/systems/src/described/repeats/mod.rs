@@ -107,6 +107,8 @@ impl Repeater {
             let was_answered = matches!(request.first_outcome, Some(Ok(_)));
             schedule.count(&outcome, was_answered, Duration::ZERO);
         }
+
+        // If a repeat fails, the earlier outcome stands.
         let outcome = outcome.or_else(|error| request.first_outcome.take().unwrap_or(Err(error)));
         let why = match &outcome {
             Ok(_) if !request.is_repeat && schedule.drops_answer() => {
@@ -117,12 +119,14 @@ impl Repeater {
             }
             _ => return Some(self.close(request, outcome)),
         };
+
         if !request.timer.may_skip_pause() {
             request.timer.pause().await;
         }
         if request.timer.left().is_none() {
             return Some(self.close(request, outcome));
         }
+
         exchanges::remark(&format!("{} {why}", RepeatCounts::REMARK));
         request.first_outcome = Some(outcome);
         request.is_repeat = true;

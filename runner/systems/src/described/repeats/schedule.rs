@@ -83,6 +83,7 @@ impl RepeatSchedule {
         if !is_wanted || state.waiting.len() == MAX_WAITING {
             return false;
         }
+
         let delay = Duration::from_secs(DELAYS_S[state.kept % DELAYS_S.len()]);
         state.kept += 1;
         state.last_kept_at = Some(Instant::now());

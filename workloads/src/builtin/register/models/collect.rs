@@ -58,6 +58,7 @@ impl<'a> Collected<'a> {
         let mut operations = Vec::with_capacity(history.operations.len());
         let mut recorded = Vec::with_capacity(history.operations.len());
         let keys_without_final_answer = unanswered_keys(history);
+
         for operation in &history.operations {
             let call = match call(decoder, operation)? {
                 Decoded::Call(call) => call,
@@ -72,6 +73,7 @@ impl<'a> Collected<'a> {
                 continue;
             }
             let Some(access) = RegisterAccess::new(call.op, answer) else { continue };
+
             let name = operation.key.as_deref();
             let key = number(&mut keys, name);
             initials.resize_with(keys.len(), || Datum::from_json(history.header.initial_of(name)));
@@ -79,6 +81,7 @@ impl<'a> Collected<'a> {
                 true => Numbered::INITIAL,
                 false => Numbered::INITIAL + 1 + number(&mut values, value),
             };
+
             let node = if scope == Sessions::AtOneNode { operation.node } else { None };
             let mut numbered =
                 Numbered::new(number(&mut sessions, (call.process, node)), key, call.start, end);
@@ -89,6 +92,7 @@ impl<'a> Collected<'a> {
             operations.push(numbered);
             recorded.push(operation);
         }
+
         let processes: HashSet<u64> = sessions.keys().map(|(process, _)| *process).collect();
         Ok(Self {
             history,

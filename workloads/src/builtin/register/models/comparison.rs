@@ -65,6 +65,7 @@ impl<'a> RegisterHistory<'a> {
         let options = with_short_search(options, self.0.history);
         let mut rows = BTreeMap::<Model, (Verdict, Option<&str>)>::new();
         let mut weakest: Option<(Model, Anomaly)> = None;
+
         // If the strongest model holds, most others need no check. The others are checked from the weakest up.
         let strongest = &Model::ALL[..1];
         let weakest_first = Model::ALL.iter().rev();
@@ -72,6 +73,7 @@ impl<'a> RegisterHistory<'a> {
             if rows.contains_key(&model) {
                 continue;
             }
+
             let (verdict, reason) = match decide(&self.0, model, &options) {
                 ModelOutcome::Holds(_) if self.0.has_moves && model.has_sessions() => {
                     (Verdict::Valid, Some("while a client stays with one node"))
@@ -87,6 +89,7 @@ impl<'a> RegisterHistory<'a> {
                     (Verdict::Invalid, Some(reason))
                 }
             };
+
             for &other in Model::ALL {
                 let shares_verdict = match verdict {
                     Verdict::Valid => model.implies(other),
@@ -98,6 +101,7 @@ impl<'a> RegisterHistory<'a> {
                 }
             }
         }
+
         let levels = rows.into_iter().map(|(model, (verdict, reason))| LevelVerdict {
             level: model.name(),
             ruling: verdict,
@@ -134,8 +138,10 @@ impl<'a> RegisterHistory<'a> {
             }
         });
         let (median_ns, worst_ns) = median_and_worst(delays.collect());
+
         let versions = stale.iter().map(|read| u64::from(read.versions));
         let (median_versions, worst_versions) = median_and_worst(versions.collect());
+
         let reads = operations
             .iter()
             .filter(|operation| operation.write.is_none() && operation.refused.is_none())

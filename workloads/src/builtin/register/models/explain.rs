@@ -36,6 +36,7 @@ pub(super) fn violation(
     let key = &operations[0].key;
     let words =
         Words { collected, names_keys: operations.iter().any(|operation| operation.key != *key) };
+
     let (headline, objection, mut sentences) = match (read, other) {
         (Some(read), Some(other)) => words.contradiction(anomaly, read, other),
         (Some(read), None) if failed(read) => groundless_refusal(read),
@@ -53,6 +54,7 @@ pub(super) fn violation(
         let has_refusal = anomaly.operations.iter().any(|place| failed(at(*place)));
         sentences.push(other_sources_remark(has_refusal).to_owned());
     }
+
     operations.sort_by_key(|operation| operation.index);
     let indexes = operations.iter().map(|operation| operation.index).collect();
     let violation = Violation {
@@ -62,6 +64,7 @@ pub(super) fn violation(
         ..direct_violation(rule(anomaly).code(), indexes, sentences.clone())
     };
     let rows = operations.iter().map(|operation| words.action(operation)).collect();
+
     let culprit = read.map(|read| read.index);
     let contradicted = match (read, other) {
         (Some(read), Some(other)) if other.end.is_some_and(|end| end < read.start) => {
@@ -222,6 +225,7 @@ impl Words<'_> {
         let written = if failed(other) { None } else { stored(other) };
         let new = written.map_or_else(|| found_text(other), shortened);
         let is_delete = written.is_some_and(Value::is_null);
+
         let (headline, objection, conclusion) = match anomaly.kind {
             AnomalyKind::Premature => (
                 format!("{what_was_read} before that value was written"),
@@ -252,6 +256,7 @@ impl Words<'_> {
                 (format!("{what_was_read} after {after}"), "this value had been replaced", conclusion)
             }
         };
+
         (headline, objection, path.iter().map(|step| self.step(step)).chain([conclusion]).collect())
     }
 
@@ -284,6 +289,7 @@ impl Words<'_> {
             };
             Some(format!("{older} took effect{} before {}", key(" on key ", to), text(stored(to))))
         };
+
         let mut sentences = Vec::new();
         for case in anomaly.cases.iter().take(MAX_CASES) {
             let steps = case.iter().map(|step| self.step(step));
@@ -301,6 +307,7 @@ impl Words<'_> {
             ..=MAX_CASES => "There is no other case.".to_owned(),
             _ => "The remaining cases have cycles too.".to_owned(),
         });
+
         let count = anomaly.operations.len();
         let headline =
             format!("No single order of these {count} operations explains what the clients read");

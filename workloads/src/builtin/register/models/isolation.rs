@@ -21,6 +21,7 @@ pub(super) fn judge(
     let mut transactions = select(history, |operation| {
         operation.f != "read" || found(operation).is_some_and(is_answer)
     });
+
     // A transaction cannot write null, so with deletes a missing key has a value of its own.
     let has_deletes =
         history.operations.iter().any(|operation| stored(operation).is_some_and(Value::is_null));
@@ -31,6 +32,7 @@ pub(super) fn judge(
     for value in initial_values.values_mut().chain([initial]) {
         *value = encoded(value);
     }
+
     let mut sessions = HashMap::new();
     for operation in &mut transactions.operations {
         let session = number(&mut sessions, (operation.process, operation.node));
@@ -38,6 +40,7 @@ pub(super) fn judge(
         let is_final = finals.contains(&operation.index);
         rewrite_as_transaction(operation, is_final, &encoded);
     }
+
     Transactions::RwRegister
         .judge_transactions(&transactions, options)
         .expect("these are transactions")

@@ -84,18 +84,21 @@ pub(crate) fn judge(
             .filter(|judged| judged.ruling == Verdict::Valid)
             .map(|judged| verdict(promise, judged))
     };
+
     let mut collected = Collected::new(decoder, history, Sessions::AtOneNode)?;
     if let Some(violation) = collected.impossible.take() {
         let message = violation.sentences.join(" ");
         let judged = collected.result(Verdict::Invalid, message);
         return Ok(verdict(promise, CheckResult { violations: vec![violation], ..judged }));
     }
+
     let Some(model) = Model::from_name(promise) else {
         return match valid_if_linearizable() {
             Some(verdict) => Ok(verdict),
             None => judge_level(decoder, promise, &collected, options),
         };
     };
+
     // Try a short search, then linearizability, and only then the full search.
     let short_search = with_short_search(options, history);
     let mut outcome = decide(&collected, model, &short_search);
@@ -108,6 +111,7 @@ pub(crate) fn judge(
     if let ModelOutcome::Halted(_) = outcome {
         outcome = decide(&collected, model, options);
     }
+
     // The model holds with one session per node. Clients changed nodes, so check their whole sessions too.
     if matches!(outcome, ModelOutcome::Holds(_)) && collected.has_moves {
         if model.has_sessions()
@@ -123,6 +127,7 @@ pub(crate) fn judge(
             return Ok(broken_by_moves(&collected, model, anomaly));
         }
     }
+
     let holds = matches!(outcome, ModelOutcome::Holds(_));
     let mut verdict = conclude(&collected, model.name(), outcome);
     add_unexplained(&mut verdict, decoder, history, model, &short_search);
@@ -201,11 +206,13 @@ fn judge_refusals(
 ) -> Result<Option<TransactionVerdict>, DecodeError> {
     let Promise { level, criterion, .. } = Promise::from_name(promise);
     let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
+
     // For single operations, this level amounts to linearizability.
     if implies(Level::StrongSnapshotIsolation) {
         let by_linearizability = decoder.judge(collected.history, options)?;
         return Ok(Some(verdict(promise, by_linearizability)));
     }
+
     let is_sequential = implies(Level::StrongSessionSnapshotIsolation);
     // Without sessions, any committed value explains a refusal.
     let model = if is_sequential { Model::Sequential } else { Model::Eventual };
@@ -231,6 +238,7 @@ fn warn_of_last_reads(
         let (.., summary) = explain::violation(collected, anomaly);
         summary.headline
     };
+
     if let Some(lost) = seemingly_lost_write(collected, options) {
         judgement.message += "; an acknowledged write seems lost";
         verdict.warnings.push(format!(
@@ -333,6 +341,7 @@ fn verdict(promise: &str, judgement: CheckResult) -> TransactionVerdict {
 fn conclude(collected: &Collected<'_>, name: &str, outcome: ModelOutcome) -> TransactionVerdict {
     let undecided =
         |why| collected.result(Verdict::Unknown, format!("{name} is not decided: {why}"));
+
     let judgement = match outcome {
         ModelOutcome::Holds(keys) => {
             let mut message = format!("{name} holds on {}", pluralized(keys, "key"));

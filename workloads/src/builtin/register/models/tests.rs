@@ -53,8 +53,11 @@ const TWO_ORDERS: &str = "0 write x 1; 1 write x 2; 0 read x 2; 1 read x 1";
 #[test]
 fn the_table_names_the_weakest_model_that_each_classic_anomaly_violates() {
     for (script, weakest, strongest) in [
+        // A row has the weakest violated model and the strongest that holds. Here a client misses its own write.
         ("0 write x 1; 0 write x 2; 0 read x 1", "read-your-writes", "writes-follow-reads"),
+        // A client loses sight of a value that it has read.
         ("0 write x 1 info; 1 read x 1; 1 read x null", "monotonic-reads", "read-after-write"),
+        // A client sees the second write of another, but not the first.
         (
             "0 write x 1; 0 write y 2; 1 read y 2; 1 read x null",
             "monotonic-writes",
@@ -62,12 +65,15 @@ fn the_table_names_the_weakest_model_that_each_classic_anomaly_violates() {
         ),
         (REPLY_WITHOUT_POST, "writes-follow-reads", "pram"),
         (TWO_ORDERS, "read-after-write", "causal"),
+        // A client reads an older write in place of its own.
         ("0 write x 1; 1 write x 2; 1 read x 1", "read-after-write", "sequential"),
+        // Two compare-and-sets succeed from the same value.
         (
             "0 write x 1; 1 cas x [1,2] info; 2 cas x [1,3]; 3 read x 2",
             "sequential",
             "read-after-write",
         ),
+        // The final reads disagree.
         ("0 write x 1; 1 read x 1 final; 2 read x null final", "eventual", "ordered-sequential"),
     ] {
         let history = history("linearizable", script);
@@ -94,6 +100,7 @@ fn a_proof_speaks_of_the_operations() {
          c1's write y = 2 was seen by c2's read y → 2. c2's read y → 2 came before its read x → null. \
          So null is older than 1, and c2 had to find 1 or a newer value."
     );
+
     for (model, script, part) in [
         (
             "sequential",
@@ -125,10 +132,15 @@ fn a_proof_speaks_of_the_operations() {
 #[test]
 fn a_client_that_moves_or_gets_no_answer_accuses_nobody() {
     for (script, expected) in [
+        // The client misses its own write on the same node.
         ("0 write x 1 n1; 0 read x null n1", Invalid),
+        // The client has moved to another node, which may lag.
         ("0 write x 1 n1; 0 read x null n2", Unknown),
+        // Another client may read an old value.
         ("0 write x 1 n1; 0 read x 1 n2; 1 read x null n2", Valid),
+        // An unanswered write may take effect late.
         ("0 write x 1 info; 1 write x 2; 1 read x 2; 1 read x 1", Valid),
+        // One final read has no answer, so its node may have the write.
         ("0 write x 1; 1 read x null final n1; 2 read x null final n2 info", Valid),
     ] {
         assert_eq!(verdict_of("ordered-sequential", script), expected, "{script}");
@@ -139,12 +151,18 @@ fn a_client_that_moves_or_gets_no_answer_accuses_nobody() {
 fn only_final_reads_must_have_converged() {
     for (end, expected) in [
         ("2 read x 1 final n1; 3 read x 1 final n2", Valid),
+        // The final reads disagree.
         ("2 read x 1 final n1; 3 read x 2 final n2", Invalid),
+        // One final read has no answer.
         ("2 read x 1 final n1; 3 read x 1 final n2 info", Unknown),
+        // Reads that are not final may disagree, as long as the last read of each node agrees.
         ("2 read x 1 n1; 3 read x 2 n2", Unknown),
         ("2 read x 1 n1; 3 read x 2 n2; 4 read x 2 n1", Valid),
+        // A write follows the last read.
         ("2 read x 1; 3 write x 3; 4 read y null", Unknown),
+        // The final reads have different keys.
         ("2 read x 1 final n1; 3 read y null final n2", Unknown),
+        // The unanswered write may have arrived between the final reads.
         ("2 write x 3 info; 3 read x 3 final n1; 4 read x 2 final n2", Unknown),
     ] {
         assert_eq!(
@@ -213,6 +231,7 @@ fn a_lost_write_passes_no_model_in_silence() {
         assert_eq!(verdict_of("strong-session-serializable", &script), Invalid);
         assert_eq!(verdict_of("pram", &script), Valid);
     }
+
     let lagging = format!("{writes}; 2 read x 1 final n1; 3 read x 3 final n2");
     assert_eq!(
         judge(&history("causal", &lagging)).isolation.judgement.message,
@@ -231,9 +250,13 @@ fn a_refused_compare_and_set_found_another_value() {
         assert_eq!(is_invalid(foreign), *model == Model::ReadAfterWrite, "{model:?}");
         assert!(is_invalid(unwritten) && !is_invalid("0 write x 1; 0 cas x [1,2] fail"));
     }
+
     for (level, expected) in [
+        // The columns are `own`, `foreign` and `unwritten`. Without sessions, the cas may precede the write.
         ("serializable", [Valid, Valid, Invalid]),
+        // A session must see its own write.
         ("strong-session-serializable", [Invalid, Valid, Invalid]),
+        // Real time orders the write of the other client too.
         ("strong-snapshot-isolation", [Invalid; 3]),
     ] {
         assert_eq!(
@@ -242,6 +265,7 @@ fn a_refused_compare_and_set_found_another_value() {
             "{level}"
         );
     }
+
     let headline =
         "c0 was refused a compare-and-set from 1 on key x after it had written 1 itself.";
     assert!(told("sequential", own).starts_with(headline));

@@ -72,17 +72,20 @@ impl Focus {
         else {
             return (decode::describe(data_type, operation), false);
         };
+
         let outer = operation.key.as_deref();
         let keys: Vec<String> =
             accesses.iter().map(|(key, _)| full_key(outer, key).into()).collect();
         let steps: Vec<(&str, &Access)> =
             keys.iter().zip(&accesses).map(|(key, (_, access))| (key.as_str(), access)).collect();
+
         let marked = self.marked(txn, &steps);
         let mut texts = Vec::new();
         for (place, (key, access)) in steps.iter().enumerate() {
             let text = decode::step(data_type, key, access, &|items| self.listed(key, items));
             texts.push(if marked.contains(&place) { format!("»{text}«") } else { text });
         }
+
         if texts.join(", ").chars().count() > WHOLE_LIMIT {
             elide_steps(&mut texts, &self.shown(&steps, &marked));
         }

@@ -56,6 +56,7 @@ impl Explainer<'_> {
             _ if anomaly.kind == AnomalyKind::IncompatibleOrder => false,
             _ => return None,
         };
+
         let (reads, writes) = accesses(self.transactions, &anomaly.transactions);
         let miss = self.clearest_miss(&reads, &writes)?;
         let later_misses = self.later_misses(&miss);
@@ -65,12 +66,14 @@ impl Explainer<'_> {
                 && matches!(anomaly.kind, AnomalyKind::G0 | AnomalyKind::IncompatibleOrder)
                 && self.cases.keys(anomaly).contains(&miss.read.key)
         };
+
         // A weaker promise allows a stale read, so the headline must not blame one.
         let may_blame_read = promises_fresh_reads || is_partial_read || is_lost_write();
         let adds_nothing = is_already_simple && later_misses == 0;
         if !may_blame_read || adds_nothing || self.is_ambiguous(&miss) {
             return None;
         }
+
         let mut summary = self.story(anomaly, &miss, later_misses > 0);
         if promises_fresh_reads {
             summary.reasons = self.reasons(anomaly, &miss, later_misses);
@@ -110,6 +113,7 @@ impl Explainer<'_> {
         if read.txn == write.txn || read.key != write.key || read.values.contains(&write.value) {
             return None;
         }
+
         let mut replaced = None;
         if self.data_type == DataType::Register
             && let [old] = read.values[..]
@@ -120,9 +124,11 @@ impl Explainer<'_> {
             }
             replaced = Some(source.txn);
         }
+
         if self.precedes(write.txn, read.txn) {
             return Some(Miss { read, write, replaced, seen: None });
         }
+
         // Real time does not order the two, so the reader must have seen another of the writer's keys.
         let reader_saw = |sibling: &Write| {
             reads.iter().any(|other| {
@@ -162,6 +168,7 @@ impl Explainer<'_> {
         if miss.seen.is_some() || self.data_type != DataType::List {
             return 0;
         }
+
         let place = history.longest_list(key).iter().position(|element| *element == value);
         let reader = miss.read.txn;
         let mut misses = 0;
@@ -176,6 +183,7 @@ impl Explainer<'_> {
                 misses += usize::from(txn >= first_after_reader);
             }
         }
+
         for (txn, read_key, list) in history.diverging_reads() {
             if txn < reader || read_key != key {
                 continue;
@@ -215,6 +223,7 @@ impl Explainer<'_> {
                 "Transaction {reader} missed {writer}'s {write}, although {writer} had ended before {reader} began"
             ),
         };
+
         let texts = |Write { key, value, .. }: Write| {
             (self.names.key_text(key).to_owned(), self.names.value_text(value))
         };
@@ -251,6 +260,7 @@ impl Explainer<'_> {
             "{ground}, so {reader} must not miss {writer}'s {}.",
             self.write_words(key, value)
         );
+
         let key = key_words(self.names.key_text(key));
         let value = self.names.value_text(value);
         let found = match (self.data_type, miss.replaced.map(|txn| number(anomaly, txn))) {
@@ -260,6 +270,7 @@ impl Explainer<'_> {
                 "{reader} read {old}'s value, which is older: {old} had ended before {writer} began."
             ),
         };
+
         let later = match later_misses {
             0 => None,
             1 => Some(format!("The only later read of {key} lacks {value}, too.")),
@@ -277,6 +288,7 @@ fn accesses(history: &History, txns: &[TxnId]) -> (Vec<Read>, Vec<Write>) {
         .take(SEARCH_LIMIT)
         .map(|(txn, key, list)| Read { txn, key, values: list.to_vec() })
         .collect();
+
     let mut writes = Vec::new();
     let all =
         txns.iter().flat_map(|txn| history.accesses(*txn).map(|(key, access)| (*txn, key, access)));
@@ -292,6 +304,7 @@ fn accesses(history: &History, txns: &[TxnId]) -> (Vec<Read>, Vec<Write>) {
             _ => {}
         }
     }
+
     // Keep only the reads of acknowledged transactions.
     reads.retain(|read| history.first_after(read.txn).is_some());
     (reads, writes)

@@ -54,6 +54,7 @@ impl Explainer<'_> {
         {
             steps.rotate_left(first);
         }
+
         let sentences = self.sentences(&anomaly, promise);
         let is_one_of_cases = self.cases.supposes(&anomaly, self.data_type);
         let mut summary = Summarizer::run(self, &anomaly, is_one_of_cases);
@@ -65,6 +66,7 @@ impl Explainer<'_> {
             simpler.focus.values.extend(summary.focus.values);
             summary = simpler;
         }
+
         // The steps of a cycle say all, so its explanation does without the meaning and the name of the anomaly.
         let is_plain_cycle =
             matches!(anomaly.proof, Proof::Cycle(_)) && promise.criterion == Criterion::Level;
@@ -89,6 +91,7 @@ impl Explainer<'_> {
             keys: Vec::from_iter(keys),
             sentences: sentences.clone(),
         });
+
         let proof = TransactionProof { operations, cycle: self.cycle(&anomaly.proof) };
         let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
         let rule = match (&anomaly.proof, anomaly.kind) {
@@ -143,6 +146,7 @@ impl Explainer<'_> {
             sentences.push(format!("For reference: this anomaly is known as {}.", anomaly.name()));
             return sentences;
         }
+
         sentences.push(meaning::conclusion(anomaly));
         // If a value of a failed transaction was read, the transaction may have committed after all.
         if let Proof::Access { other: Some(writer), .. } = anomaly.proof
@@ -151,6 +155,7 @@ impl Explainer<'_> {
             sentences.push(FAILED.to_owned());
         }
         sentences.extend(self.spelling(anomaly));
+
         let name = anomaly.name();
         let level = anomaly.rules_out;
         sentences.push(format!(
@@ -171,6 +176,7 @@ impl Explainer<'_> {
                 value: &|_, value| self.names.value_text(value),
             },
         );
+
         if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
             for (sentence, step) in sentences.iter_mut().zip(steps) {
                 if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
@@ -178,6 +184,7 @@ impl Explainer<'_> {
                 }
             }
         }
+
         // The value may have been written to another key.
         if anomaly.kind == AnomalyKind::UnwrittenValue
             && let Some(sentence) = sentences.first_mut()
@@ -199,6 +206,7 @@ impl Explainer<'_> {
         let Reason::Write { key, earlier, later } = step.reason else { return None };
         let key = self.names.key_text(key);
         let [earlier, later] = [earlier, later].map(|value| self.names.value_text(value));
+
         // A read is `["r", key, list]`.
         let is_evidence = |read: &Value| {
             let Some(list) = read[2].as_array() else { return false };
@@ -213,6 +221,7 @@ impl Explainer<'_> {
         let has_evidence =
             |txn: &TxnId| steps_of(*txn).is_some_and(|steps| steps.iter().any(is_evidence));
         let reader = anomaly.transactions.iter().copied().find(has_evidence)?;
+
         let [reader, from, to] = [reader, step.from, step.to].map(number);
         let key = key_words(key);
         Some(format!(

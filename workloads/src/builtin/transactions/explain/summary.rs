@@ -40,6 +40,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         let keys = explainer.cases.keys(anomaly).into_iter();
         summarizer.summary.focus.keys =
             keys.map(|key| explainer.names.key_text(key).to_owned()).collect();
+
         let (headline, objection) = match &anomaly.proof {
             // None of the reads is known to be the wrong one.
             Proof::Cycle(_) if supposes => {
@@ -113,12 +114,14 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             _ => Some(txn),
         };
         self.mark(reader, key, Which::With(value.clone()));
+
         let own = self.name(txn);
         let key_name = self.key(key);
         let other = other.map_or("another transaction".to_owned(), |other| self.name(other));
         let (wrote, written) =
             if self.is_list() { ("appended", "appended") } else { ("wrote", "written") };
         let read = format!("Transaction {own} read {value} from {key_name}");
+
         match self.anomaly.kind {
             AnomalyKind::DuplicateElements => (
                 format!("Transaction {own} found element {value} twice in {key_name}"),
@@ -206,6 +209,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         let key_name = self.key(key);
         let read: &[ValueId] = if let Access::Read(read) = second_access { read } else { &[] };
         self.mark(Some(*second_txn), key, Which::Last(self.texts(read)));
+
         let changed_headline =
             format!("The value of {key_name} changed in the middle of transaction {first_name}");
         match first_access {
@@ -230,6 +234,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                         "this does not agree with its earlier read".to_owned(),
                     );
                 };
+
                 self.mark(Some(*first_txn), key, Which::First(self.texts(earlier)));
                 let position = common_length + 1;
                 (
@@ -324,6 +329,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             Some(Reason::Process) => format!("the same client had run {writer} before"),
             _ => format!("{writer} came first"),
         };
+
         let write = self.write(key, written);
         let value = self.focus_value(key, written);
         let objection = match self.is_list() {
@@ -345,6 +351,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             Reason::Process => format!("although the same client ran {early} before {late}"),
             _ => return None,
         };
+
         match step.reason {
             Reason::Read { key, value } => Some((
                 format!("Transaction {early} saw {late}'s {}, {although}", self.write(key, value)),

@@ -141,6 +141,7 @@ impl Suspect<'_> {
         let finals: Vec<TxnId> =
             readers.iter().copied().filter(|txn| search.is_final(*txn)).collect();
         let newest_shown_append = self.newest_shown_append();
+
         for &(writer, value) in &self.missing {
             let loss = |evidence| Loss { writer, key, value, evidence };
             let shown_by = sightings.get(&value).copied();

@@ -175,6 +175,7 @@ impl<'a> Register<'a> {
         let Some(last_read) = read_places.clone().next_back() else { return };
         let mut surviving: Vec<usize> = self.lineage(last_read).collect();
         surviving.sort_unstable();
+
         let readers: Vec<TxnId> = read_places.clone().map(|place| self.txn(place)).collect();
         let finals: Vec<usize> =
             read_places.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
@@ -183,6 +184,7 @@ impl<'a> Register<'a> {
             if is_lost.contains(&true) { self.last_readers() } else { HashMap::new() };
         let last_read_of_other_version =
             read_places.rev().find(|place| self.reads[*place] != self.reads[last_read]);
+
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
             let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
                 continue;
@@ -195,6 +197,7 @@ impl<'a> Register<'a> {
                 });
                 continue;
             }
+
             // Without a proof, look for weaker evidence: a later surviving write that missed this one, a long
             // absence, or final reads that all miss it.
             let evidence = match self.overtaking_value(place, &surviving) {

@@ -50,6 +50,7 @@ impl LossReport<'_> {
         let operations = transactions.iter().filter_map(|txn| (self.findings.operation)(*txn));
         let indexes = operations.map(|operation| operation.index).collect();
         let sentences = self.sentences(found);
+
         let key = self.findings.names.key_text(loss.key).to_owned();
         let value = self.findings.names.value_text(loss.value);
         let txn = transactions.last().copied();
@@ -59,6 +60,7 @@ impl LossReport<'_> {
             wrong: vec![WrongRead { txn, key, which: Which::Last(Vec::new()) }],
         };
         let (operations, culprit) = self.findings.explainer().descriptions(transactions, &focus);
+
         let operation = self.findings.operation;
         let summary = operation(reads.first_miss).map(|first_miss| AnomalySummary {
             evidence: FailureEvidence::of_change(
@@ -76,6 +78,7 @@ impl LossReport<'_> {
             objection: format!("{value} is missing"),
             sentences: sentences.clone(),
         });
+
         let proof = TransactionProof { operations, cycle: Vec::new() };
         (direct_violation(Rule::LostCommit.code(), indexes, sentences), proof, summary)
     }

@@ -65,6 +65,7 @@ fn edn_with<'a>(
     let mut cursor = Cursor::new(line);
     cursor.skip("#jepsen.history.Op");
     cursor.expect("{")?;
+
     let mut index = None;
     let mut time = 0;
     let mut process = None;
@@ -76,6 +77,7 @@ fn edn_with<'a>(
         if cursor.skip("}") {
             break;
         }
+
         cursor.expect(":")?;
         let field = cursor.word()?.text;
         cursor.skip_separators();
@@ -94,6 +96,7 @@ fn edn_with<'a>(
             }
         }
     }
+
     let kind = found_kind?;
     let (process, kind) = match process? {
         Process::Nemesis => (None, Kind::Info),

@@ -89,17 +89,20 @@ impl StreamedTransactions {
             Format::Edn => Header::new("append"),
             _ => return None,
         };
+
         if let Some(workload) = workload {
             workload.clone_into(&mut header.workload);
         }
         if let Some(consistency) = consistency {
             header.consistency = Some(consistency.to_owned());
         }
+
         let workload =
             Transactions::ALL.into_iter().find(|workload| workload.name() == header.workload)?;
         if !header.initial.is_null() || !header.initial_values.is_empty() {
             return None;
         }
+
         let mut reading = Reading::new(format, workload.data_type());
         blocks.for_each_group(|group| reading.handle(group))?;
         reading.finish(workload, header)
@@ -134,12 +137,14 @@ impl StreamedTransactions {
         let loss_search =
             Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
         let ((report, cases), losses) = check_with_losses(&loss_search, &to_check, options);
+
         // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
         if is_ambiguous(&report, to_check.promise.level)
             || may_start_otherwise(transactions, &report)
         {
             return None;
         }
+
         let proof: BTreeSet<TxnId> = report
             .anomalies
             .iter()
@@ -149,6 +154,7 @@ impl StreamedTransactions {
             true => History::from_events(self.header.clone(), Vec::new(), Order::Time).ok()?,
             false => self.select(reopen()?, &proof)?,
         };
+
         let places: HashMap<TxnId, usize> = proof.iter().copied().zip(0..).collect();
         let findings = Findings {
             data_type: self.workload().data_type(),
@@ -302,6 +308,7 @@ impl Reading {
         for (event, _) in group {
             self.check_order(event)?;
         }
+
         let mut next_txn = self.recorder.transactions.len() as TxnId;
         // First begin the transactions in the checker's history, then record the events in file order.
         if let [(event, _)] = group {
@@ -311,6 +318,7 @@ impl Reading {
         } else {
             self.begin_together(group)?;
         }
+
         for (event, _) in group {
             if event.kind == Kind::Invoke {
                 self.recorder.invoke(self.position, event, next_txn)?;
@@ -368,12 +376,14 @@ impl Selection {
             let first = serde_json::to_string(header).ok()?;
             return read_jsonl(format!("{first}\n{}", self.text).as_bytes()).ok();
         }
+
         let options = ForeignOptions {
             workload: Some(header.workload.clone()),
             ..ForeignOptions::new(self.format)
         };
         let mut history = read_foreign(self.text.as_bytes(), &options).ok()?;
         history.header = header.clone();
+
         // The reader numbered only the selected lines, so restore their positions in the whole
         // file.
         let original = |position: u64| self.positions.get(position as usize).copied();

@@ -127,6 +127,7 @@ impl Recorder {
         if let Some(answered) = &mut answered {
             answered.expect("[")?;
         }
+
         let mut operations = self.transactions.complete(txn, outcome);
         loop {
             asked.skip_separators();
@@ -140,6 +141,7 @@ impl Recorder {
             if is_end {
                 return Some(());
             }
+
             let micro = Micro::begin(&mut asked, self.data_type)?;
             let key = self.names.key(micro.key.text);
             match (&mut answered, micro.is_write) {
@@ -227,6 +229,7 @@ fn read(
         operations.read_register(key, read);
         return Some(());
     }
+
     if !answered.rest.starts_with('[') {
         // Some systems answer null for a list that was never appended to.
         if !answered.word()?.is_null() {
@@ -235,6 +238,7 @@ fn read(
         operations.read_list(key, &[]);
         return Some(());
     }
+
     let list = flat_list(answered)?;
     let mut is_understood = true;
     // The closure parses the next element, and returns its id and the number of bytes consumed.

@@ -94,6 +94,7 @@ impl<'a> Cursor<'a> {
         // A space may separate a tag such as `#error` from its value.
         let mut is_tag = whole.starts_with('#') && !whole.starts_with("##");
         let mut bytes = whole.bytes().enumerate();
+
         loop {
             let (place, byte) = bytes.next()?;
             is_tag &= depth == 0 && !is_quoted;
@@ -123,6 +124,7 @@ impl<'a> Cursor<'a> {
             self.word()?;
             return Some(&whole[..whole.len() - self.rest.len()]);
         }
+
         let mut depth = 0;
         loop {
             let next = self.rest.bytes().position(|byte| matches!(byte, b'[' | b']' | b'"'))?;
@@ -136,6 +138,7 @@ impl<'a> Cursor<'a> {
             if depth == 0 {
                 return Some(&whole[..whole.len() - self.rest.len()]);
             }
+
             // Fast path for the results of list reads, which are long and mostly numeric.
             if depth == LIST_DEPTH {
                 let end = find(self.rest, b']')?;
