@@ -530,7 +530,7 @@ pub(crate) mod tests {
         }
 
         let long = Value::String("ä".repeat(100));
-        assert_eq!(super::shortened(&long).chars().count(), 61);
+        assert_eq!(super::shortened(&long).chars().count(), 61, "60 characters and an ellipsis");
     }
 
     #[test]

@@ -452,7 +452,7 @@ fn no_service_can_change_anything_of_the_user_unless_asked() {
     let [guarded, asked] = ["nodes=a", "nodes=a keep_data=true"].map(|words| mounts.system(words));
     let protected = project(guarded).services["c"].protected.iter().map(|mount| mount.entry());
     assert_eq!(Vec::from_iter(protected), ["/:/d:ro", "/etc/passwd:/f:ro"]);
-    assert_eq!(project(asked).services["c"].protected, []);
+    assert_eq!(project(asked).services["c"].protected, [], "`keep_data=true` allows the writes");
 
     let spelled = machine("", "volumes: ['/usr:/u/:z']").with("legacy", "1.29.2");
     let printed = fs::read_to_string(spelled.path("compose.yaml")).unwrap().replace("/u/", "/u");
@@ -543,7 +543,7 @@ fn a_plan_records_the_images_and_notices_a_new_one() {
     assert_eq!(plan.names_note().unwrap(), "n1 is store2, n2 is store10");
 
     plan.check().unwrap();
-    assert_eq!(plan.warning, None);
+    assert_eq!(plan.warning, None, "the images are still the recorded ones");
 
     plan.subject.system =
         Some(SharedSystem::Static(machine.with("image", r#"{"Id": "sha256:3"}"#).system("")));

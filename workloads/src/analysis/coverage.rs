@@ -234,7 +234,11 @@ mod tests {
             operation("read", "b", 11, 20, "ok"),
             operation("read", "a", 15, 30, "ok"),
         ];
-        assert_eq!(concurrency(&operations), Concurrency { mean: 1.5, max: 2 });
+        assert_eq!(
+            concurrency(&operations),
+            Concurrency { mean: 1.5, max: 2 },
+            "the read of `b` does not overlap with those of `a`, because its key differs"
+        );
         assert_eq!(concurrency(&[]), Concurrency::default());
     }
 
@@ -251,6 +255,6 @@ mod tests {
         // A cas that was refused or has an unknown outcome does not count, and neither does a write.
         let expected = CasCounts { swapped: 1, mismatched: 2, success_rate: 0.3333 };
         assert_eq!(cas(&operations), Some(expected));
-        assert_eq!(cas(&operations[5..]), None);
+        assert_eq!(cas(&operations[5..]), None, "a write is no cas, whatever its error");
     }
 }

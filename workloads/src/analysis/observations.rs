@@ -156,8 +156,14 @@ mod tests {
         }
 
         let nothing = [Ok("enqueue", "1", "1"), Ok("dequeue", "null", "null")];
-        assert!(why_nothing_observed(&history("unordered-queue", &nothing)).is_some());
-        assert!(why_nothing_observed(&history("queue", &nothing)).is_none());
+        assert!(
+            why_nothing_observed(&history("unordered-queue", &nothing)).is_some(),
+            "an empty dequeue shows nothing of an unordered queue"
+        );
+        assert!(
+            why_nothing_observed(&history("queue", &nothing)).is_none(),
+            "an empty dequeue shows the state of an ordered queue"
+        );
 
         let append = r#"[["append","x",1]]"#;
         assert!(observed(&[Ok("txn", append, append)]).starts_with("only txn succeeded"));
@@ -168,12 +174,23 @@ mod tests {
     #[test]
     fn a_failed_comparison_shows_something_and_a_null_of_unknown_meaning_does_not() {
         let mut history = history("register", &[Fail("cas", "[1,2]"), Ok("read", "null", "null")]);
-        assert_eq!(why_nothing_observed(&history), None);
+        assert_eq!(
+            why_nothing_observed(&history),
+            None,
+            "the read of null shows that the register is empty"
+        );
         history.null_reads_are_unknown = true;
-        assert!(why_nothing_observed(&history).is_some());
+        assert!(
+            why_nothing_observed(&history).is_some(),
+            "the read no longer counts, and the cas failed for an unknown reason"
+        );
         let Outcome::Fail { error, .. } = &mut history.operations[0].outcome else { panic!() };
         *error = Some(MISMATCH.into());
-        assert_eq!(why_nothing_observed(&history), None);
+        assert_eq!(
+            why_nothing_observed(&history),
+            None,
+            "a mismatch shows that the register held another value"
+        );
     }
 
     #[test]

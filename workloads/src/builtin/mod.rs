@@ -84,7 +84,11 @@ mod tests {
             assert_eq!(by_name(workload.name()).map(|found| found.about()), Some(workload.about()));
         }
         assert!(by_name("kw").is_none());
-        assert_eq!(all().iter().filter(|workload| workload.name() == "kv").count(), 1);
+        assert_eq!(
+            all().iter().filter(|workload| workload.name() == "kv").count(),
+            1,
+            "`kv` is listed once"
+        );
     }
 
     /// Returns the keys that an operation names, by itself or in the steps of a transaction.

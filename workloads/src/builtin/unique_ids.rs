@@ -180,7 +180,10 @@ mod tests {
             "invalid: 1 duplicate id [0, 2] c0 on n1 received the id [18446744073709551616],";
         assert!(judged.starts_with(said), "{judged}");
 
-        assert!(read("unique-ids", &[Ok("write", "1", "1")]).is_err());
+        assert!(
+            read("unique-ids", &[Ok("write", "1", "1")]).is_err(),
+            "`unique-ids` has no function `write`"
+        );
 
         // Of a whole reply, only the field `id` counts.
         let whole = [

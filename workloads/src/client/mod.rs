@@ -325,7 +325,11 @@ mod tests {
             }
         };
         assert_eq!(wrong_answer(&error(WRONG_ANSWER, "a value")), Some("a value"));
-        assert_eq!(wrong_answer(&error(WRONG_ANSWER, &"é".repeat(900))).unwrap().len(), 400);
+        assert_eq!(
+            wrong_answer(&error(WRONG_ANSWER, &"é".repeat(900))).unwrap().len(),
+            400,
+            "a long description is cut"
+        );
         // Another code, and a wrong answer without a description.
         for (code, message) in [("timeout", "a value"), (WRONG_ANSWER, "")] {
             assert_eq!(error(code, message), code);

@@ -72,8 +72,12 @@ fn answers_are_answers() {
 fn a_mismatch_observes_and_no_other_failure_does() {
     let cas = || Op::Cas(Some(number(1)), number(2));
     assert_eq!(said("cas", json!([1, 2]), fail("mismatch")), Some((cas(), Some(Ret::Mismatch))));
-    assert_eq!(said("cas", json!([1, 2]), fail("overloaded")), None);
-    assert_eq!(said("write", json!(3), fail("mismatch")), None);
+    assert_eq!(said("cas", json!([1, 2]), fail("overloaded")), None, "the cas did not happen");
+    assert_eq!(
+        said("write", json!(3), fail("mismatch")),
+        None,
+        "only a cas can observe a mismatch"
+    );
 }
 
 #[test]
@@ -120,7 +124,7 @@ fn calls_are_labelled_for_people() {
         History::from_events(Header::new("kv"), Vec::new(), Order::Time).expect("empty");
     history.operations.push(operation);
     assert_eq!(label(&history, index).as_deref(), Some("c5 → n2"));
-    assert_eq!(label(&history, index + 1), None);
+    assert_eq!(label(&history, index + 1), None, "no operation has this index");
 }
 
 fn refusal(registers: &RegisterDecoder, operation: &Operation) -> String {

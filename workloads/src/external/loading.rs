@@ -72,8 +72,19 @@ mod tests {
 
     #[test]
     fn a_universal_binary_needs_no_interpreter() {
-        assert_eq!(why_no_interpreter(b"\xca\xfe\xba\xbe\0\0\0\x02"), None);
-        assert_eq!(why_no_interpreter(b"\xca\xfe\xba\xbf\0\0\0\x02"), None);
-        assert!(why_no_interpreter(b"import json\n").is_some());
+        assert_eq!(
+            why_no_interpreter(b"\xca\xfe\xba\xbe\0\0\0\x02"),
+            None,
+            "the magic number of a universal Mach-O file"
+        );
+        assert_eq!(
+            why_no_interpreter(b"\xca\xfe\xba\xbf\0\0\0\x02"),
+            None,
+            "the magic number of its 64-bit form"
+        );
+        assert!(
+            why_no_interpreter(b"import json\n").is_some(),
+            "a script without `#!` names no interpreter"
+        );
     }
 }

@@ -365,7 +365,7 @@ mod tests {
             };
             assert!(written.insert(value.as_i64()), "{value} was written twice");
         }
-        assert!(written.len() > 500);
+        assert!(written.len() > 500, "enough writes were drawn for the test to mean something");
     }
 
     #[test]
@@ -379,7 +379,11 @@ mod tests {
 
         let second = generator.next(&worker);
         assert_eq!((second.f, &second.key), ("cas", &first.key));
-        assert_eq!(second.value, json!([77, 1]));
+        assert_eq!(
+            second.value,
+            json!([77, 1]),
+            "it expects what it read, and writes the first unique value"
+        );
 
         let mismatch = Completion::Fail { error: MISMATCH.to_owned() };
         generator.complete(&worker, &second, &Completion::Ok(second.value.clone()));
@@ -387,7 +391,10 @@ mod tests {
             .map(|_| generator.next(&worker).value[0].clone())
             .partition(|expected| *expected == 77);
         assert!((2..15).contains(&old.len()), "some expect a value that is gone: {}", old.len());
-        assert!(current.iter().all(|expected| *expected == 1));
+        assert!(
+            current.iter().all(|expected| *expected == 1),
+            "the others expect the value that the worker wrote"
+        );
 
         generator.complete(&worker, &second, &mismatch);
         assert!(generator.workers[&1].known_value.is_some(), "the old value says nothing");
@@ -446,7 +453,11 @@ mod tests {
 
         let made = play(&mut generator, 5, 8_000);
         let count = |f| made.iter().filter(|made| made.f == f).count();
-        assert_eq!((count("cas"), count("delete")), (0, 0));
+        assert_eq!(
+            (count("cas"), count("delete")),
+            (0, 0),
+            "`cas` was refused as unsupported, and `delete` was excluded"
+        );
         // Three quarters of the operations are from workers that also write, and 30 of 70 of these are writes.
         assert!((2_300..2_850).contains(&count("write")), "{}", count("write"));
     }

@@ -209,9 +209,16 @@ mod tests {
             used.len()
         };
 
-        assert_eq!([used(Emphasis::Usual, 200), used(Emphasis::Contention, 200)], [8, 3]);
-        assert!(used(Emphasis::Growth, 200) >= 50);
-        assert!(used(Emphasis::Growth, 300_000) < 1000 + 2000);
+        assert_eq!(
+            [used(Emphasis::Usual, 200), used(Emphasis::Contention, 200)],
+            [8, 3],
+            "all active keys, or only a few of them"
+        );
+        assert!(used(Emphasis::Growth, 200) >= 50, "growth keeps adding keys");
+        assert!(
+            used(Emphasis::Growth, 300_000) < 1000 + 2000,
+            "beyond the 1000 keys that retire, growth adds a bounded number"
+        );
     }
 
     #[test]

@@ -105,9 +105,13 @@ mod tests {
         }
         assert!(seen.iter().all(|&count| (800..1_200).contains(&count)), "{seen:?}");
 
-        assert_eq!(draw.below(0), 0);
-        assert_eq!(draw.below(1), 0);
-        assert_eq!(draw.weighted([0, 0].into_iter()), 0);
+        assert_eq!(draw.below(0), 0, "an empty range gives 0");
+        assert_eq!(draw.below(1), 0, "only 0 is below 1");
+        assert_eq!(
+            draw.weighted([0, 0].into_iter()),
+            0,
+            "without any weight, the first entry is drawn"
+        );
         assert!((0..100).all(|_| draw.weighted([0, 3, 0].into_iter()) == 1));
     }
 }

@@ -205,7 +205,7 @@ mod tests {
                 generator.retire(invocation.key_text());
             }
         });
-        assert!(changes.len() > 500);
+        assert!(changes.len() > 500, "each change needs a new key");
         assert!(changes.values().all(|made| made.len() == 1), "{changes:?}");
     }
 }

@@ -188,9 +188,13 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
 fn a_counterexample_begins_in_a_late_state() {
     let result = judge(&of_registers(register), &history(&header(), writes_and_reads("k", 50, 48)));
     let violation = &result.violations[0];
-    assert_eq!(violation.operations, [196, 198]);
+    assert_eq!(violation.operations, [196, 198], "only the last write and the stale read");
     let earlier = violation.earlier.as_ref().unwrap();
-    assert_eq!((earlier.operations, earlier.state.as_str()), (98, "48"));
+    assert_eq!(
+        (earlier.operations, earlier.state.as_str()),
+        (98, "48"),
+        "49 writes and 49 reads came before, and left the value 48"
+    );
     assert_eq!(violation.blocked[0].why, "finds 49, so the result would be read → 49");
 }
 
@@ -286,8 +290,12 @@ fn a_disagreement_with_one_client_accuses_neither_side() {
     let solo = result(&of_run, "solo-k1");
     assert_eq!((solo.ruling, solo.violations.len()), (Verdict::Unknown, 0));
     assert!(solo.message.contains("answered read → 3, but the model finds 4"), "{}", solo.message);
-    assert_eq!(result(&of_run, "k1").ruling, Verdict::Invalid);
-    assert_eq!(result(&header(), "solo-k1").ruling, Verdict::Invalid);
+    assert_eq!(result(&of_run, "k1").ruling, Verdict::Invalid, "several clients use this key");
+    assert_eq!(
+        result(&header(), "solo-k1").ruling,
+        Verdict::Invalid,
+        "without a seed the history is not of a run, so the name of the key means nothing"
+    );
 }
 
 #[test]
@@ -326,7 +334,7 @@ fn operations_are_drawn_from_the_first_line() {
         }
     }
 
-    assert!(latest > 8);
+    assert!(latest > 8, "more ids were drawn than count as recent");
     assert_eq!(Vec::from_iter(generator.final_reads().iter().map(|read| read.f)), ["get", "list"]);
 
     // Not JSON, no initial state, an unknown field, and a read that is no operation.
@@ -474,6 +482,10 @@ fn a_run_whose_state_may_never_have_changed_shows_nothing() {
     for step in [never, silently] {
         assert!(review(step, json!(["count"]), 0).contains("left its initial state"));
     }
-    assert_eq!(review(silently, json!(["count"]), 1), "");
-    assert_eq!(review(never, json!(["count", "take"]), 0), "");
+    assert_eq!(review(silently, json!(["count"]), 1), "", "the count of 1 shows a change");
+    assert_eq!(
+        review(never, json!(["count", "take"]), 0),
+        "",
+        "a model that has only reads need not change"
+    );
 }

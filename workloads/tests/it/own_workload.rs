@@ -109,7 +109,11 @@ fn a_violation_of_its_own_specification_is_found_and_explained() {
     let history = run(|_, offer| offer);
     let mut judged = judge(&history);
     assert_eq!(judged.ruling, Verdict::Invalid);
-    assert_eq!(workloads::alternatives(&MAXIMUM, &history, &judged, &options()), None);
+    assert_eq!(
+        workloads::alternatives(&MAXIMUM, &history, &judged, &options()),
+        None,
+        "no other assumption excuses the violation"
+    );
     workloads::explain(&MAXIMUM, &history, &mut judged, &options());
     assert!(judged.violations[0].blocked[0].text.starts_with("peek"), "{judged:?}");
 }
@@ -141,7 +145,10 @@ fn a_malformed_answer_is_a_violation_and_a_malformed_invocation_an_error() {
 #[test]
 fn its_own_properties_are_used() {
     let offered = single_call("offer", json!(1), json!(1));
-    assert!(workloads::why_nothing_observed_with(&MAXIMUM.properties(), &offered).is_some());
+    assert!(
+        workloads::why_nothing_observed_with(&MAXIMUM.properties(), &offered).is_some(),
+        "an offer alone observes nothing"
+    );
 
     let counts = workloads::plant_violations(&MAXIMUM, &run(u64::max), &options());
     assert_eq!((counts.len(), counts[0].kind), (1, "stale read"));

@@ -179,7 +179,11 @@ mod tests {
         ] {
             assert_eq!(refused(keys, 2).as_deref(), Some(wanted));
         }
-        assert_eq!(refused(named, 1), None);
-        assert_eq!(refused(json!({"x-own": 1, "use_api_socket": false, "pid": "host"}), 1), None);
+        assert_eq!(refused(named, 1), None, "a single container may name its interface");
+        assert_eq!(
+            refused(json!({"x-own": 1, "use_api_socket": false, "pid": "host"}), 1),
+            None,
+            "extensions and harmless values pass"
+        );
     }
 }

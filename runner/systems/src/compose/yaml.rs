@@ -175,7 +175,7 @@ mod tests {
         let text = "x: &x {a: 1, b: 3.10}\ny:\n  a: '007'\n  <<: *x\n  c: [007, true, ~]\n";
         let Document { value, lines } = parse(text).unwrap();
         assert_eq!(value["y"], json!({"a": "007", "b": "3.10", "c": ["007", true, null]}));
-        assert_eq!(lines[&["y", "c"].map(str::to_owned)[..]], 5);
+        assert_eq!(lines[&["y", "c"].map(str::to_owned)[..]], 5, "`c` stands on the fifth line");
     }
 
     #[test]

@@ -147,8 +147,12 @@ mod tests {
     #[test]
     fn an_answer_must_have_the_result_that_its_function_needs() {
         let invoke = |f, value| Invocation { f, key: None, value };
-        assert_eq!(invoke("enqueue", json!(3)).ok(None), Ok(json!(3)));
-        assert!(invoke("dequeue", Value::Null).ok(None).is_err());
+        assert_eq!(
+            invoke("enqueue", json!(3)).ok(None),
+            Ok(json!(3)),
+            "an enqueue needs no result"
+        );
+        assert!(invoke("dequeue", Value::Null).ok(None).is_err(), "a dequeue needs a result");
 
         let txn = invoke("txn", json!([["append", 1, 2], ["r", 1, null]]));
         let filled = json!([["append", 1, 2], ["r", 1, [2]]]);

@@ -347,10 +347,11 @@ mod tests {
             ("{sync} {{w:1}} {all: true} {\"a\":{}} {é} {", Scope::File),
         ] {
             for scope in [Scope::File, Scope::Cluster, Scope::Node, Scope::Probe, Scope::Process] {
-                assert_eq!(error(text, scope).is_none(), scope >= smallest, "{text} {scope:?}");
+                let is_known = scope >= smallest;
+                assert_eq!(error(text, scope).is_none(), is_known, "{text} {scope:?}");
             }
         }
 
-        assert!(error("{address:m}", Scope::Process).is_some());
+        assert!(error("{address:m}", Scope::Process).is_some(), "`m` is not the name of a node");
     }
 }

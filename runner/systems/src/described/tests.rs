@@ -60,11 +60,13 @@ fn a_claim_never_takes_all_nodes() {
     let down = |claim: ToleratedFailures, nodes| claim.budget(nodes).down;
     assert_eq!(
         (down(ToleratedFailures::Minority, 5), down(ToleratedFailures::Minority, 1)),
-        (2, 0)
+        (2, 0),
+        "a majority must remain"
     );
     assert_eq!(
         (down(ToleratedFailures::Nodes(9), 3), down(ToleratedFailures::Nodes(0), 3)),
-        (2, 0)
+        (2, 0),
+        "one node must remain, and a claim of none stays none"
     );
 }
 
@@ -81,7 +83,7 @@ fn a_stop_command_that_fails_or_is_cut_short_leaves_a_warning() {
         system.lifecycle.failed_stop.lock().take()
     };
 
-    assert_eq!(warning("true", 30), None);
+    assert_eq!(warning("true", 30), None, "the command succeeded");
     assert!(warning("echo no such option; exit 2", 30).unwrap().ends_with(": no such option"));
     assert!(warning("sleep 30", 0).unwrap().ends_with("n1 was cut short after 0 s"));
 }

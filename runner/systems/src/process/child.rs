@@ -204,7 +204,10 @@ mod tests {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "read line; exit 3"]).stdin(Stdio::piped());
         let mut child = ChildProcess::spawn(&mut command).unwrap();
-        assert!(timeout(Duration::from_millis(10), child.exited()).await.is_err());
+        assert!(
+            timeout(Duration::from_millis(10), child.exited()).await.is_err(),
+            "the shell still waits for its input"
+        );
 
         drop(child.take_async_stdin());
         let status = timeout(PATIENCE, child.exited()).await.unwrap().unwrap();

@@ -243,7 +243,11 @@ mod tests {
             |bytes: &[u8]| log.borrow_mut().push(String::from_utf8_lossy(bytes).into_owned());
         let is_over = || !log.borrow().is_empty() || start.elapsed() > PATIENCE;
         run_logged(&sh("printf 'a\\nb'; exec sleep 1000"), &is_over, &append);
-        assert_eq!(log.take(), ["a\n", "b"]);
+        assert_eq!(
+            log.take(),
+            ["a\n", "b"],
+            "a whole line is logged at once, and the rest at the end"
+        );
 
         run_logged(&sh("seq 100000"), &|| false, &append);
         let flood = log.take().concat();
@@ -295,7 +299,11 @@ mod tests {
             let command = sh(&format!("{}; echo a; exit {code}", leaving(&file)));
             let (output, background) = run_lasting(command, &|| false).unwrap().unwrap();
             assert_eq!((output.is_success(), output.last_line().as_str()), (code == 0, "a"));
-            assert_eq!(is_there(number_in(&file)), code == 0);
+            assert_eq!(
+                is_there(number_in(&file)),
+                code == 0,
+                "only a command that succeeds leaves its process behind"
+            );
             drop(background);
             assert!(!is_there(number_in(&file)));
         }

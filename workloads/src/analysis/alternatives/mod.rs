@@ -136,7 +136,7 @@ fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Al
     let promised = models::weaker_promise(&case.history.header)?;
     let has_one_order = matches!(promised, "serializable" | "sequential");
     let is_impossible = |found: &Violation| {
-        found.by == IMPOSSIBLE || has_one_order && is_illegal_in_any_order(case, found)
+        found.by == IMPOSSIBLE || (has_one_order && is_illegal_in_any_order(case, found))
     };
     if judgement.violations.iter().any(is_impossible) {
         return None;

@@ -580,8 +580,12 @@ fn a_start_value_does_not_hide_a_timeout_that_is_recorded_as_fail() {
         judge(&history).1
     };
 
-    assert_eq!(found("set", "add", "read", "[4]"), None);
-    assert_eq!(found("queue", "enqueue", "dequeue", "4"), None);
+    assert_eq!(found("set", "add", "read", "[4]"), None, "the timed-out add explains the element");
+    assert_eq!(
+        found("queue", "enqueue", "dequeue", "4"),
+        None,
+        "the timed-out enqueue explains the item"
+    );
     let conflict = found("register", "write", "read", "4").unwrap().conflict;
     assert!(conflict.contains("write 4 (operation 0). That is recorded as `fail`"), "{conflict}");
 }

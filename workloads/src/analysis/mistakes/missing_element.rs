@@ -86,7 +86,11 @@ mod tests {
         let mut judgement = set.judge(&history, &options()).unwrap();
 
         explain(set, &history, &mut judgement, &options());
-        assert_eq!(judgement.violations[0].operations, [154, 1000]);
+        assert_eq!(
+            judgement.violations[0].operations,
+            [154, 1000],
+            "the add of 77 and the read; each operation has two events"
+        );
         assert!(judgement.violations[0].sentences[1].ends_with("does not show 77."));
     }
 }

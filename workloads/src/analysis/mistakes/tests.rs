@@ -181,8 +181,12 @@ fn a_mistake_is_named_also_where_the_proof_begins_later() {
     let history = rows("counter", &operations);
 
     let violation = &explained(&history).violations[0];
-    assert_eq!(violation.operations, [40, 42]);
-    assert_eq!(violation.earlier.as_ref().map(|earlier| earlier.operations), Some(20));
+    assert_eq!(violation.operations, [40, 42], "the failed add and the read");
+    assert_eq!(
+        violation.earlier.as_ref().map(|earlier| earlier.operations),
+        Some(20),
+        "the 20 successful adds are summed up"
+    );
     let told = violation.sentences.join(" ");
     assert!(told.contains("read → 25 (c0) could follow if add 5 (c1) had happened."), "{told}");
     let (file, again) = again(&history, violation);
@@ -200,7 +204,7 @@ fn a_violation_with_a_mistake_comes_before_a_smaller_one() {
     let violations = explained(&rows("kv", &operations)).violations;
     let keys: Vec<Option<&str>> =
         violations.iter().map(|violation| violation.key.as_deref()).collect();
-    assert_eq!(keys, [Some("b"), Some("a")]);
+    assert_eq!(keys, [Some("b"), Some("a")], "the mistake is in key b");
     assert!(violations[0].operations.len() > violations[1].operations.len());
 }
 

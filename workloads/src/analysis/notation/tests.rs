@@ -146,7 +146,7 @@ fn a_misspelled_mismatch_matters_only_if_it_hides_a_violation() {
     for spelling in ["Mismatch", "MISMATCH", ":mismatch", "cas_mismatch", "mismatch: found 4"] {
         assert!(hidden("[3,5]", spelling) && !hidden("[4,5]", spelling), "{spelling}");
     }
-    assert!(!hidden("[3,5]", "overloaded"));
+    assert!(!hidden("[3,5]", "overloaded"), "this error does not resemble `mismatch`");
 }
 
 #[test]
@@ -160,5 +160,5 @@ fn a_client_program_is_blamed_only_for_a_form_that_every_answer_has() {
     };
     let expected = "the client program is probably wrong: no answer of `read` has the expected form, a whole number";
     assert_eq!(blamed([r#""1""#, r#""1""#]).as_deref(), Some(expected));
-    assert_eq!(blamed([r#""1""#, "1"]), None);
+    assert_eq!(blamed([r#""1""#, "1"]), None, "one answer has the expected form");
 }

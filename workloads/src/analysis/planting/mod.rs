@@ -162,6 +162,6 @@ mod tests {
 
     #[test]
     fn a_value_that_never_changes_offers_no_place() {
-        assert_eq!(totals(&TWO_VALUES[2..]), (0, 0));
+        assert_eq!(totals(&TWO_VALUES[2..]), (0, 0), "no other value exists that could be planted");
     }
 }

@@ -307,9 +307,12 @@ impl Agenda {
 
         let is_behind = |node: &NodeId| {
             let newest = newest_shown.get(node);
-            let has_passed_object =
-                newest.map(|newest| objects[*newest].begun) > object.rests_since;
-            !has_passed_object && newest < newest_shown.values().max()
+            let has_passed_object = newest.is_some_and(|newest| {
+                object.rests_since.is_none_or(|since| objects[*newest].begun > since)
+            });
+            let is_another_ahead =
+                newest_shown.values().any(|other| newest.is_none_or(|newest| newest < other));
+            !has_passed_object && is_another_ahead
         };
         if !self.is_limit_claimed
             && object.latest.readings().any(|reading| is_behind(&reading.node))

@@ -148,7 +148,7 @@ fn only_a_lasting_difference_from_a_certain_state_is_a_violation() {
         // Nodes must agree at the end, even without a baseline.
         ("add? n1=2 n2!1 n1!2", Invalid, "its state is 2 on n1, but 1 on n2"),
         ("add n1=2 n2=1 kill n1=2 n2!1 n1!2", Invalid, "to bag o1, its state is 2 on n1"),
-        // Neither read was repeated after the other.
+        // The final read of n1 came before the nodes were seen to differ.
         ("add? n1!2 n2!3", Unknown, "was not seen to stay so"),
         // The offer ignores `seen`.
         (r#"add n1=[{"seen":1},2] kill n1![{"seen":2},2]"#, Valid, ""),
@@ -292,7 +292,10 @@ fn a_counterexample_keeps_the_objects_on_which_its_baseline_rests() {
     let operations = judge::judge(&history).unwrap().result.violations.remove(0).operations;
     let part = Api.excerpt(&history, &operations.into_iter().collect()).unwrap();
     assert_eq!(judge::judge(&part).unwrap().result.ruling, Invalid);
-    assert!(part.operations.len() < history.operations.len());
+    assert!(
+        part.operations.len() < history.operations.len(),
+        "the excerpt drops the other objects"
+    );
 }
 
 #[test]
@@ -310,7 +313,11 @@ fn a_request_that_has_had_no_effect_is_preferred() {
         }
         generator.complete(&caller, &request, &Completion::Ok(offer.clone()));
     }
-    assert_eq!(rare.len(), 1);
+    assert_eq!(
+        rare.len(),
+        1,
+        "once its request has had an effect, the rare kind is no longer preferred"
+    );
 }
 
 #[test]

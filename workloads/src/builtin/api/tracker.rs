@@ -233,7 +233,9 @@ impl ObjectTracker {
         let answering = object.latest.readings().count();
         let busy_for = between(object.begun, object.rests_since.unwrap_or_default());
         let rules = self.rules.entry(object.kind.clone()).or_default();
-        let known = (rules.self_changing.len(), rules.late.clone(), self.proofs.len());
+        let self_changing_before = rules.self_changing.len();
+        let late_before = rules.late.clone();
+        let proofs_before = self.proofs.len();
 
         rules.self_changing.extend(object.changes.self_changing(answering, busy_for));
         for (pattern, lateness) in object.changes.late(answering) {
@@ -251,9 +253,11 @@ impl ObjectTracker {
         self.proofs = sound;
         self.doubts.extend(hasty);
 
-        let affected = if (rules.self_changing.len(), self.proofs.len()) != (known.0, known.2) {
+        let affects_all =
+            rules.self_changing.len() != self_changing_before || self.proofs.len() != proofs_before;
+        let affected = if affects_all {
             Vec::from_iter(0..self.objects.len())
-        } else if rules.late != known.1 {
+        } else if rules.late != late_before {
             Vec::from_iter(self.disputed.keys().copied())
         } else {
             return;

@@ -355,7 +355,7 @@ impl SetHistory<'_> {
                 end.saturating_add(self.reads.iter().filter_map(lag).max().unwrap_or(0))
             }),
         };
-        let sign = on_node().find(|read| Some(read.operation.start) > due);
+        let sign = on_node().find(|read| due.is_none_or(|due| read.operation.start > due));
         (shown_by, sign.map_or(final_read, |read| read.operation))
     }
 

@@ -33,7 +33,7 @@ impl<'q, 'a> Signs<'q, 'a> {
     fn new(queue: &'q QueueHistory<'a>, is_ordered: bool) -> Self {
         let is_empty = |by: &&Operation| {
             let is_nothing = |items: &serde_json::Value| {
-                items.is_null() || by.f == "drain" && items.as_array().is_some_and(Vec::is_empty)
+                items.is_null() || (by.f == "drain" && items.as_array().is_some_and(Vec::is_empty))
             };
             by.f != "enqueue" && answer(by).is_some_and(is_nothing)
         };

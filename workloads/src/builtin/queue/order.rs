@@ -29,7 +29,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
     // it.
     let mut overtaken = Vec::new();
     for (position, message) in queue.messages.iter().enumerate() {
-        if message.copies() > 1 || losses != Losses::None && message.deliveries.is_empty() {
+        if message.copies() > 1 || (losses != Losses::None && message.deliveries.is_empty()) {
             continue;
         }
         let newer = first_newer(queue, position);
@@ -39,12 +39,14 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
         }
 
         // A delivery is late if a newer message came out before it began, or earlier in the same drain.
+        let follows_in_drain =
+            |delivery: &Delivery<'_>| delivery.after.is_some_and(|after| after >= newer);
         let is_late = |delivery: &Delivery<'_>| {
-            overtaker.end < Some(delivery.by.start) || delivery.after >= Some(newer)
+            overtaker.end.is_none_or(|end| end < delivery.by.start) || follows_in_drain(delivery)
         };
         if message.deliveries.iter().all(is_late) {
             let same_drain =
-                message.deliveries.first().filter(|delivery| delivery.after >= Some(newer));
+                message.deliveries.first().filter(|delivery| follows_in_drain(delivery));
             let shown = same_drain.and_then(|delivery| Some((delivery.by, delivery.after?)));
             overtaken.push((overtaker.end, position, shown.unwrap_or(arrival)));
         }
@@ -54,7 +56,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, losses: Losses) -> Option<Pro
     for (excused, (deadline, position, arrival)) in overtaken.into_iter().enumerate() {
         // Each message so far has used up one request of unknown outcome.
         let next_request = queue.unanswered.get(excused);
-        match next_request.filter(|request| Some(request.start) <= deadline) {
+        match next_request.filter(|request| deadline.is_some_and(|end| request.start <= end)) {
             // A drain may have received any number of messages.
             Some(request) if request.f == "drain" => return None,
             Some(_) => {}

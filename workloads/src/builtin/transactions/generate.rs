@@ -271,9 +271,12 @@ mod tests {
             (0..100).filter(|_| generator.next(&reader).value == json!([read(99)])).count()
         };
 
-        assert_eq!(followers(&mut generator), 0);
+        assert_eq!(followers(&mut generator), 0, "without the request, no reader asks for key 99");
         generator.follow_writes();
-        assert!((60..90).contains(&followers(&mut generator)));
+        assert!(
+            (60..90).contains(&followers(&mut generator)),
+            "most reads ask for the key of the last acknowledged write, but not all"
+        );
     }
 
     #[test]

@@ -205,8 +205,9 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
     loop {
         // After a compaction, wait for the oldest revision even if it is beyond `until`. Otherwise a node could pass
         // without delivering anything.
-        let last = if from == requested_from { until } else { until.max(Some(from)) };
-        match changes_through(store, from, last.unwrap_or(0)).await {
+        let wanted = until.unwrap_or(0);
+        let last = if from == requested_from { wanted } else { wanted.max(from) };
+        match changes_through(store, from, last).await {
             Ok(mut answer) => {
                 if from != requested_from {
                     answer["from"] = json!(from);

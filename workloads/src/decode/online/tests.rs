@@ -46,7 +46,7 @@ fn every_kind_of_completion_says_what_it_says_to_the_whole_judgement() {
     let cas = |end: Kind| [(3, Invoke, "cas", json!([4, 7])), (3, end, "cas", json!([4, 7]))];
 
     assert!(!violates(json!(4), &read(json!(4))), "the value of the header");
-    assert!(violates(json!(4), &read(Value::Null)));
+    assert!(violates(json!(4), &read(Value::Null)), "the register was never empty");
 
     let cases = [
         // The register holds 4 at first. An acknowledged write must show.

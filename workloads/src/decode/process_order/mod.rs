@@ -225,7 +225,11 @@ mod tests {
             (2, "read", "x", "0"),
         ]);
         assert_eq!(judgement.ruling, Verdict::Invalid);
-        assert_eq!(judgement.violations[0].operations, [0, 2, 4, 6]);
+        assert_eq!(
+            judgement.violations[0].operations,
+            [0, 2, 4, 6],
+            "each process missed the write of the other, so all four operations are needed"
+        );
         let text = judgement.violations[0].sentences.join("\n");
         assert!(text.contains("x: write 1"), "{text}");
     }
@@ -241,7 +245,7 @@ mod tests {
         ]);
         assert_eq!(judgement.ruling, Verdict::Valid);
         let orders: Vec<_> = judgement.orders.iter().map(|order| &order.operations[..]).collect();
-        assert_eq!(orders, [[4, 0], [6, 2]]);
+        assert_eq!(orders, [[4, 0], [6, 2]], "on x the read comes first, and on y the write");
     }
 
     #[test]
@@ -255,7 +259,11 @@ mod tests {
             (2, "read", "x", "0"),
         ]);
         assert_eq!(judgement.ruling, Verdict::Invalid);
-        assert_eq!(judgement.violations[0].operations, [4, 6, 8, 10]);
+        assert_eq!(
+            judgement.violations[0].operations,
+            [4, 6, 8, 10],
+            "only the operations on x and y"
+        );
         assert!(judgement.violations[0].steps.iter().all(|step| !step.before.contains('z')));
     }
 
@@ -267,6 +275,10 @@ mod tests {
         operations.extend([(1, "write", "x", "1"), (1, "read", "y", "0")]);
         operations.extend([(2, "write", "y", "1"), (2, "read", "x", "0")]);
         let judgement = judge(&operations);
-        assert_eq!(judgement.violations[0].operations, [400, 402, 404, 406]);
+        assert_eq!(
+            judgement.violations[0].operations,
+            [400, 402, 404, 406],
+            "only the four operations after the 200 writes"
+        );
     }
 }

@@ -237,9 +237,9 @@ fn judge_queue(calls: &[Call], is_ordered: bool, model: &str) -> Verdict {
 
     let is_missing = |item: &Value| {
         let has = |call: &Call| call.received().contains(item);
-        (*item == 9
-            || calls.iter().any(|call| has(call) || call.kind == "ok" && call.input == *item))
-            && !calls.iter().any(|call| has(call) && call.f != "abandon")
+        let was_sent = |call: &Call| has(call) || (call.kind == "ok" && call.input == *item);
+        let is_acknowledged = calls.iter().any(|call| has(call) && call.f != "abandon");
+        (*item == 9 || calls.iter().any(was_sent)) && !is_acknowledged
     };
     let missing = (0..10).filter(|item| !may_lose && is_missing(&json!(item))).count();
     let unknown = |f| calls.iter().filter(|call| call.f == f && call.kind == "info").count();

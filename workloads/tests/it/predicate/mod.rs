@@ -125,7 +125,10 @@ fn wrong_answers_are_invalid_and_repeated_rows_unknown() {
     ] {
         assert_told(&sequence(lines), "read-committed", expected);
     }
-    assert!(workload().judge(&sequence(r#"["r",[4,0],[]]"#), &options()).is_err());
+    assert!(
+        workload().judge(&sequence(r#"["r",[4,0],[]]"#), &options()).is_err(),
+        "the range ends before it begins"
+    );
 }
 
 #[test]
@@ -194,7 +197,7 @@ fn only_an_insert_during_a_read_tests_for_phantoms() {
         Kind::Ok,
         steps
     )))));
-    assert!(!is_in(&sequence(SKEW)));
+    assert!(!is_in(&sequence(SKEW)), "these transactions do not overlap");
 }
 
 #[test]

@@ -162,9 +162,8 @@ fn draw(seed: u64) -> Vec<Txn> {
 
         let start = 2 * number + below(4);
         let wanted = below(2);
-        let is_free = all
-            .iter()
-            .all(|txn| txn.process != wanted || txn.end < start && txn.outcome != Kind::Info);
+        let is_over = |txn: &Txn| txn.end < start && txn.outcome != Kind::Info;
+        let is_free = all.iter().filter(|txn| txn.process == wanted).all(is_over);
         let process = if is_free { wanted } else { 2 + number };
         all.push(Txn { steps, outcome, process, start, end: start + below(4) });
     }

@@ -68,6 +68,9 @@ fn an_opening_that_cannot_finish_leaves_the_run_to_the_usual_operations() {
     });
 
     let keys = events.iter().filter_map(|event| event.key.as_ref());
-    assert!(keys.filter(|key| key.starts_with("k9000")).count() < events.len() / 20);
+    assert!(
+        keys.filter(|key| key.starts_with("k9000")).count() < events.len() / 20,
+        "the keys of the opening get only a small share of the operations"
+    );
     assert_eq!(unseen_in(events), ["cas-refused"]);
 }

@@ -163,7 +163,19 @@ fn an_initial_value_may_be_written_again() {
     };
     let zero = r#"[["r","x",0]]"#;
     let one = r#"[["r","x",1]]"#;
-    assert_eq!(judged(one, zero), (Verdict::Valid, Verdict::Valid));
-    assert_eq!(judged(one, one), (Verdict::Invalid, Verdict::Valid));
-    assert_eq!(judged(zero, zero), (Verdict::Unknown, Verdict::Valid));
+    assert_eq!(
+        judged(one, zero),
+        (Verdict::Valid, Verdict::Valid),
+        "each read shows the last write"
+    );
+    assert_eq!(
+        judged(one, one),
+        (Verdict::Invalid, Verdict::Valid),
+        "the last read misses the write of 0, which only real time forbids"
+    );
+    assert_eq!(
+        judged(zero, zero),
+        (Verdict::Unknown, Verdict::Valid),
+        "a read of 0 may show either version"
+    );
 }

@@ -187,7 +187,11 @@ fn a_write_is_newer_than_what_it_depends_on_through_another_key() {
         (30, FINAL, r#"[["r","x",1]]"#),
     ];
     let found = verdict(&timed("rw-register", "read-committed", &steps));
-    assert_eq!(found.isolation.judgement.violations[0].operations, [0, 2, 4, 6]);
+    assert_eq!(
+        found.isolation.judgement.violations[0].operations,
+        [0, 2, 4, 6],
+        "the proof needs the whole chain from 1 to 2, and the final read"
+    );
     let (outcome, text) = told(&timed("rw-register", "read-uncommitted", &steps));
     assert!(outcome == Verdict::Valid && text.contains("seems lost"), "{text}");
 }

@@ -116,7 +116,7 @@ fn files_of_other_recorders_are_streamed() {
     ];
 
     for (format, text) in texts {
-        assert!(text != jsonl && text != edn);
+        assert!(text != jsonl && text != edn, "the replacement changed the text");
         let history =
             read_foreign(text.as_bytes(), &ForeignOptions::new(format)).expect("a history");
         let (judged, part) = streamed(&text, format).unwrap_or_else(|| panic!("declined:\n{text}"));

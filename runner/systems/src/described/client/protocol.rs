@@ -378,6 +378,10 @@ mod tests {
         assert_eq!((1..80).map(|length| codes.code(&"y".repeat(length))).last(), Some("other"));
 
         assert_eq!(quoted("a\t\"b\""), "`a\\t\"b\"`");
-        assert_eq!(quoted(&"x".repeat(201)).chars().count(), 203);
+        assert_eq!(
+            quoted(&"x".repeat(201)).chars().count(),
+            203,
+            "200 characters, an ellipsis and two quotes"
+        );
     }
 }

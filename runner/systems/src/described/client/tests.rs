@@ -211,7 +211,7 @@ async fn a_line_after_the_last_operation_is_found_too() {
     let folder = tempfile::tempdir().unwrap();
     let (client, notes) = after_an_extra_line(folder.path()).await;
     drop(client);
-    assert_eq!(notes.findings().len(), 1);
+    assert_eq!(notes.findings().len(), 1, "the extra line is reported when the client is dropped");
 }
 
 #[tokio::test]

@@ -204,9 +204,25 @@ mod tests {
             (budget.crash, budget.damaged, profile.faults.capabilities.contains(&Capability::Disk))
         };
 
-        assert_eq!(claimed(""), (2, 0, false));
-        assert_eq!(claimed("durable = true"), (5, 0, true));
-        assert_eq!(claimed("durable = true\npowers = ['kill']"), (5, 0, false));
-        assert_eq!(claimed("survives_damage = true"), (2, 2, false));
+        assert_eq!(
+            claimed(""),
+            (2, 0, false),
+            "by default, only as many nodes may crash as may be down"
+        );
+        assert_eq!(
+            claimed("durable = true"),
+            (5, 0, true),
+            "all nodes of a durable system may crash"
+        );
+        assert_eq!(
+            claimed("durable = true\npowers = ['kill']"),
+            (5, 0, false),
+            "`powers` does not list `disk`"
+        );
+        assert_eq!(
+            claimed("survives_damage = true"),
+            (2, 2, false),
+            "as many nodes may be damaged as may be down"
+        );
     }
 }

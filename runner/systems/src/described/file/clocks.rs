@@ -109,11 +109,23 @@ mod tests {
     #[test]
     fn a_system_tolerates_only_what_it_claims() {
         let both = "clock_skew = '2s'\nclock_drift_ppm = 200";
-        assert_eq!(claimed("", &[]), (false, None, false, 0));
-        assert_eq!(claimed("clock_skew = 'any'", &[]), (true, None, true, 0));
-        assert_eq!(claimed(both, &[]), (true, Some(2000), true, 200));
-        assert_eq!(claimed(both, &["clock_skew=none"]), (false, None, false, 0));
-        assert_eq!(claimed(both, &["clock_skew=any", "clock_drift_ppm=7"]), (true, None, true, 7));
+        assert_eq!(claimed("", &[]), (false, None, false, 0), "no claim, no clock faults");
+        assert_eq!(
+            claimed("clock_skew = 'any'", &[]),
+            (true, None, true, 0),
+            "any skew has no bound"
+        );
+        assert_eq!(claimed(both, &[]), (true, Some(2000), true, 200), "the keys give the bounds");
+        assert_eq!(
+            claimed(both, &["clock_skew=none"]),
+            (false, None, false, 0),
+            "the command line withdraws both claims"
+        );
+        assert_eq!(
+            claimed(both, &["clock_skew=any", "clock_drift_ppm=7"]),
+            (true, None, true, 7),
+            "the command line overrides the file"
+        );
     }
 
     #[test]

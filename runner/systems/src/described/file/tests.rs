@@ -149,7 +149,11 @@ fn the_other_words_say_more() {
 fn a_file_names_other_workloads_and_what_it_promises() {
     let with = |more: &str| read(&format!("{LEAST}workloads = ['set']\n{more}"));
     let single = with("operations = ['add', 'read']\nconsistency = 'causal'\nnodes = 1").unwrap();
-    assert_eq!((single.budget(1).down, with("").unwrap().budget(1).down), (1, 0));
+    assert_eq!(
+        (single.budget(1).down, with("").unwrap().budget(1).down),
+        (1, 0),
+        "the only node may go down if the file says `nodes = 1`, and not otherwise"
+    );
     assert_eq!(
         (single.operations, single.consistency),
         (Some(vec!["read", "add"]), Some("causal"))
@@ -268,7 +272,10 @@ fn a_mistake_in_a_table_blames_its_own_key() {
 
     let unclosed = read(&LEAST.replace("{data}\"]", "{data}\"")).unwrap_err();
     assert!(unclosed.contains("the value of `start` from line 3"), "{unclosed}");
-    assert!(read(&format!("{LEAST}[environment]\nname = 'a'\nuser = 'b'")).is_ok());
+    assert!(
+        read(&format!("{LEAST}[environment]\nname = 'a'\nuser = 'b'")).is_ok(),
+        "a variable may have the name of a key"
+    );
 }
 
 #[test]
@@ -285,7 +292,10 @@ fn a_mistake_in_a_kind_names_that_kind() {
         let error = read(&format!("{LEAST}{lines}")).unwrap_err();
         assert!(error.starts_with(told), "{lines}: {error}");
     }
-    assert!(read(&format!("{LEAST}variables = {{ kind = 1, shared = 2 }}")).is_ok());
+    assert!(
+        read(&format!("{LEAST}variables = {{ kind = 1, shared = 2 }}")).is_ok(),
+        "a variable may have the name of a key or a placeholder"
+    );
 }
 
 /// Checks the errors that depend on the number of nodes.

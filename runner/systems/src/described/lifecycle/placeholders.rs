@@ -289,7 +289,7 @@ mod tests {
         assert_eq!(old.start(&spec(1)).args, ["mine", "{authority}"]);
 
         let mixed = lifecycle(&format!("{text}\nsetup = 'go $HARNESS_CLIENT_KEY'"), &[]);
-        assert!(mixed.has_certificates);
+        assert!(mixed.has_certificates, "`HARNESS_CLIENT_KEY` names a file that the run makes");
         assert_eq!(mixed.start(&spec(1)).args[0], "mine");
     }
 

@@ -62,7 +62,11 @@ impl Script {
 fn a_probe_prints_a_role_and_perhaps_a_term() {
     let told = parse("{\"role\":\"leader\",\"term\":7}\n").unwrap();
     assert_eq!((told.status(), told.state()), (NodeStatus::of(Role::Leader, 7), None));
-    assert_eq!(parse(r#"{"role":"leader"}"#).unwrap().status(), NodeStatus::of(Role::Leader, 0));
+    assert_eq!(
+        parse(r#"{"role":"leader"}"#).unwrap().status(),
+        NodeStatus::of(Role::Leader, 0),
+        "the term defaults to 0"
+    );
     // No JSON, an unknown role, or no role.
     for bad in ["", "leader", r#"{"role":"master"}"#, r#"{"term":1}"#, r#"{"role":"unknown"}"#] {
         assert!(parse(bad).unwrap_err().starts_with("the probe printed `"), "{bad}");
@@ -104,7 +108,11 @@ async fn a_command_is_started_no_more_than_once_a_second() {
     }
 
     starts.dedup();
-    assert_eq!(Vec::from_iter(starts.iter().map(Duration::as_secs)), [0, 1, 2]);
+    assert_eq!(
+        Vec::from_iter(starts.iter().map(Duration::as_secs)),
+        [0, 1, 2],
+        "one start in each second"
+    );
 }
 
 #[tokio::test]
@@ -114,7 +122,7 @@ async fn one_process_reports_each_change_and_leaves_no_role_when_it_ends() {
     script.until("is follower").await;
     script.touch("elected");
     script.until("is leader").await;
-    assert_eq!(script.starts(), 1);
+    assert_eq!(script.starts(), 1, "one process reported both roles");
     script.touch("ended");
     script.until("the probe ended with exit code 0").await;
 }

@@ -79,7 +79,7 @@ impl RepeatSchedule {
         let mut state = self.state.lock();
         let is_due = state.last_kept_at.is_none_or(|time| time.elapsed() >= KEEP_INTERVAL);
         // The second effect of a `delete` looks like a lost write, and the proof would not show the `delete`.
-        let is_wanted = is_unknown || is_due && operation["f"] != "delete";
+        let is_wanted = is_unknown || (is_due && operation["f"] != "delete");
         if !is_wanted || state.waiting.len() == MAX_WAITING {
             return false;
         }

@@ -204,7 +204,11 @@ fn a_late_read_may_show_an_initial_value_that_the_file_does_not_state() {
         Some(alternatives(by_name("kv")?, &history, &judged, &options())?.hints.remove(0))
     };
     assert!(hint("0 write x 1; 1 read x 0").unwrap().starts_with("`--initial 0`"));
-    assert_eq!(hint("0 write x 1; 0 read x 0"), None);
+    assert_eq!(
+        hint("0 write x 1; 0 read x 0"),
+        None,
+        "the client had overwritten any initial value itself"
+    );
 }
 
 #[test]
