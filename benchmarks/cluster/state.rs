@@ -263,10 +263,12 @@ async fn snapshot(mebibytes: u64) {
     println!("load of the machine before: {}", machine_load());
     let took = load(&cluster, keys, 4 << 10).await;
     println!("{mebibytes} MiB in {keys} keys of 4 KiB, written in {:.1} s", took.as_secs_f64());
+
     let leader = cluster.leader().await;
     let stop = Arc::new(AtomicBool::new(false));
     let client = cluster.client(leader).await;
     let writers = tokio::spawn(measure(client, keys, Arc::clone(&stop)));
+
     let mut periods = SnapshotPeriods::default();
     let start = Instant::now();
     while !periods.is_enough() {
@@ -282,9 +284,12 @@ async fn snapshot(mebibytes: u64) {
         periods.record(writing);
         sleep(Duration::from_millis(20)).await;
     }
+
     stop.store(true, Relaxed);
     let samples = writers.await.unwrap();
     assert_eq!(cluster.leader().await, leader, "the leader changed, and the figures are of two");
+
+    // A write counts only if its start and its end both lie in the wanted kind of period.
     let when = |wanted: bool| {
         let whole = |at: Instant, took| {
             [at, at + took].map(|t| periods.is_writing_at(t)) == [Some(wanted); 2]
@@ -294,6 +299,7 @@ async fn snapshot(mebibytes: u64) {
     };
     let without = when(false);
     let with = when(true);
+
     println!("{:>23} no snapshot: {without}", format!("{:.0} s", periods.spans.1.as_secs_f64()));
     println!(
         "{:>9} a snapshot on some node: {with}",
@@ -305,6 +311,7 @@ async fn snapshot(mebibytes: u64) {
         with.p99 / without.p99,
         with.longest
     );
+
     for id in 1..=3 {
         let status = cluster.status(id).await.unwrap();
         let snapshot = status.snapshot.unwrap();
@@ -327,10 +334,12 @@ async fn memory(keys: u64) {
     println!("load of the machine before: {}", machine_load());
     let took = load(&cluster, keys, 256).await;
     println!("{keys} keys of 256 bytes, written in {:.1} s", took.as_secs_f64());
+
     let leader = cluster.leader().await;
     for id in 1..=3 {
         cluster.until(id, |status| status.keys >= keys && !writes(status)).await;
     }
+
     let describe = |cluster: &Cluster, id, what: &str| {
         let (now, most) = cluster.memory(id);
         println!("{what:>20}: {now} MiB resident, {most} MiB at most");
@@ -341,6 +350,7 @@ async fn memory(keys: u64) {
         describe(&cluster, id, what);
         println!("{:>22}{} snapshots, slowest {} ms", "", snapshot.taken, snapshot.slowest_ms);
     }
+
     let follower = (1..=3).find(|id| *id != leader).unwrap();
     let applied = cluster.status(leader).await.unwrap().applied;
     cluster.kill(follower);
@@ -354,6 +364,7 @@ async fn memory(keys: u64) {
         up.as_secs_f64(),
         start.elapsed().as_secs_f64()
     );
+
     sleep(Duration::from_secs(1)).await;
     describe(&cluster, follower, "restarted follower");
     println!("load of the machine after: {}", machine_load());

@@ -110,11 +110,13 @@ fn haproxy(to: SocketAddr) -> Result<(Haproxy, Path), String> {
          timeout server 60s\nfrontend in\n bind {address}\n default_backend out\nbackend out\n server echo {to}\n"
     );
     faults::disk::Confined::entry(&config).write(text).map_err(|error| error.to_string())?;
+
     let mut command = Command::new("haproxy");
     command.arg("-db").arg("-f").arg(&config).stdout(Stdio::null()).stderr(Stdio::null());
     let child = command.spawn().map_err(|error| format!("haproxy does not start: {error}"))?;
     let pid = child.id().to_string();
     let haproxy = Haproxy { child, _folder: folder };
+
     let deadline = Instant::now() + Duration::from_secs(5);
     while std::net::TcpStream::connect(address).is_err() {
         if Instant::now() > deadline {
@@ -122,6 +124,7 @@ fn haproxy(to: SocketAddr) -> Result<(Haproxy, Path), String> {
         }
         std::thread::sleep(Duration::from_millis(20));
     }
+
     let path = Path { name: "haproxy", address, clocks: threads(&pid, None) };
     Ok((haproxy, path))
 }
@@ -145,14 +148,17 @@ fn measure(path: &Path, connections: usize) -> PathMeasurement {
             stream.set_nodelay(true).expect("a socket option");
             streams.push(stream);
         }
+
         let mut warm = Vec::new();
         drive(&mut streams, SPAN / 7, &mut warm).await;
+
         let spent = path.spent();
         let begin = Instant::now();
         let mut nanoseconds = Vec::new();
         drive(&mut streams, SPAN, &mut nanoseconds).await;
         let seconds = begin.elapsed().as_secs_f64();
         let spent = path.spent() - spent;
+
         nanoseconds.sort_unstable();
         let count = nanoseconds.len() as f64;
         let at = |share: f64| nanoseconds[(count * share) as usize] as f64 / 1000.0;
@@ -202,11 +208,13 @@ fn compare(paths: &[Path]) {
         "conns  path      p50 µs  added µs  p99 µs  requests/s  processor µs  load {}",
         load()
     );
+
     for connections in CONNECTIONS {
         let mut rounds: Vec<Vec<PathMeasurement>> = Vec::new();
         for _ in 0..ROUNDS {
             rounds.push(paths.iter().map(|path| measure(path, connections)).collect());
         }
+
         for (place, path) in paths.iter().enumerate() {
             let of = |figure: fn(&PathMeasurement) -> f64| {
                 median(rounds.iter().map(|round| figure(&round[place])).collect())
@@ -237,6 +245,7 @@ fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
     let clock = move || u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
     let last = Arc::new(AtomicU64::new(0));
     let stop = Arc::new(AtomicBool::new(false));
+
     let stream = std::net::TcpStream::connect(through).expect("the proxy listens");
     stream.set_nodelay(true).expect("a socket option");
     let mut writer = stream.try_clone().expect("a descriptor");
@@ -250,12 +259,14 @@ fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
             arrived.store(clock(), SeqCst);
         }
     });
+
     let sending = std::thread::spawn(move || {
         while !stopped.load(SeqCst) && writer.write_all(&[1; MESSAGE_BYTES]).is_ok() {
             std::thread::sleep(Duration::from_micros(100));
         }
         let _ = writer.shutdown(std::net::Shutdown::Both);
     });
+
     let idle = Arc::clone(&stop);
     let loading = std::thread::spawn(move || {
         alone(async move {
@@ -268,6 +279,7 @@ fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
             }
         });
     });
+
     let mut times = Vec::new();
     alone(async {
         for _ in 0..CALLS {
@@ -282,10 +294,12 @@ fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
+
     stop.store(true, SeqCst);
     for thread in [receiving, sending, loading] {
         let _ = thread.join();
     }
+
     times.sort_by(f64::total_cmp);
     let at = |share: f64| times[(times.len() as f64 * share) as usize];
     println!(
@@ -324,6 +338,7 @@ fn paces(proxies: &Proxies, slow: Link, through: &Path) {
     let rule =
         |rule: LinkRule| NetworkPlan { rules: [(slow, rule)].into(), ..NetworkPlan::default() };
     let pace = Pace { bytes_per_second: RATE, ..Pace::default() };
+
     alone(async {
         let mut ratios: Vec<[f64; 3]> = Vec::new();
         for _ in 0..ROUNDS {
@@ -332,10 +347,12 @@ fn paces(proxies: &Proxies, slow: Link, through: &Path) {
                 .await
                 .expect("the proxy answers");
             let rate = bulk(through.address, RATE as usize).await / RATE as f64;
+
             proxies.apply(NetworkPlan::default()).await.expect("the proxy answers");
             let free = bulk(through.address, 4 << 20).await;
             proxies.apply(rule(LinkRule::delayed(LATENCY))).await.expect("the proxy answers");
             let late = bulk(through.address, 4 << 20).await;
+
             let mut streams =
                 vec![TcpStream::connect(through.address).await.expect("the proxy listens")];
             let mut times = Vec::new();
@@ -344,6 +361,7 @@ fn paces(proxies: &Proxies, slow: Link, through: &Path) {
             let p50 = median(times.iter().map(|time| *time as f64 / 1e6).collect());
             ratios.push([rate, p50, late / free]);
         }
+
         let of = |place: usize| median(ratios.iter().map(|round| round[place]).collect());
         println!(
             "a rate of 1 MiB/s: {:.3} of it; a latency of {} ms: p50 of a round trip {:.2} ms; much data under it: {:.2} of \
@@ -361,6 +379,7 @@ fn main() {
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }
+
     let echo = echo();
     let nodes = [NodeId(1), NodeId(2), NodeId(3)];
     let proxies = Proxies::start(&nodes).expect("the proxy starts");
@@ -369,6 +388,7 @@ fn main() {
     }
     let port =
         |from: usize, to: usize| proxies.peer_address(nodes[from], nodes[to]).expect("two nodes");
+
     // The proxy's thread sets its own name after it starts, so it may take a moment until the name appears.
     let deadline = Instant::now() + Duration::from_secs(5);
     let mut clocks = threads("self", Some("proxies"));
@@ -376,6 +396,7 @@ fn main() {
         std::thread::sleep(Duration::from_millis(10));
         clocks = threads("self", Some("proxies"));
     }
+
     let mut paths = vec![
         Path { name: "direct", address: echo, clocks: Vec::new() },
         Path { name: "hub", address: port(0, 1), clocks },
@@ -390,6 +411,7 @@ fn main() {
             None
         }
     };
+
     compare(&paths);
     paces(&proxies, Link::new(nodes[0], nodes[1]), &paths[1]);
     calls(&proxies, Link::new(nodes[1], nodes[0]), port(0, 1), port(2, 1));

@@ -49,16 +49,19 @@ fn benches(criterion: &mut Criterion) {
     let proxies = Proxies::start(&nodes).expect("the proxy starts");
     proxies.set_upstream(nodes[1], Some(Upstream { peer: echo, client: echo }));
     let through = proxies.peer_address(nodes[0], nodes[1]).expect("the proxy knows both");
+
     for (name, address) in [("round trip, direct", echo), ("round trip, hub", through)] {
         let mut stream = connect(address);
         criterion.bench_function(name, |bencher| bencher.iter(|| round_trip(&mut stream)));
     }
+
     let mut busy = connect(through);
     let _busy = thread::spawn(move || {
         loop {
             round_trip(&mut busy);
         }
     });
+
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     // The plan does not hold the links of the busy connection, so its traffic continues.

@@ -26,11 +26,13 @@ fn operation(recorder: &Recorder, process: history::Process) {
 fn alone(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("recorder");
     group.throughput(Throughput::Elements(1)).measurement_time(Duration::from_secs(3));
+
     group.bench_function("one operation", |bencher| {
         let recorder = recorder();
         let process = recorder.new_process();
         bencher.iter(|| operation(&recorder, process));
     });
+
     group.bench_function("one operation of eight threads", |bencher| {
         bencher.iter_custom(|count| {
             let recorder = recorder();

@@ -40,6 +40,7 @@ fn file() -> io::Result<Vec<u8>> {
     let mut below = |bound: u64| random.next_u64() % bound;
     let mut open: Vec<Option<Event>> = vec![None; CLIENTS as usize];
     let mut writer = Writer::new(Vec::new(), &Header::new("kv"))?;
+
     let mut time = 1_000_000;
     for index in 0..2 * OPERATIONS as u64 {
         let client = below(CLIENTS);
@@ -58,6 +59,7 @@ fn file() -> io::Result<Vec<u8>> {
             }
             Some(invocation) => Event { kind: Kind::Ok, ..invocation },
         };
+
         writer.append(&Event { index, time: Nanos(time), ..event })?;
     }
     Ok(writer.into_inner())

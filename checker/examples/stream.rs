@@ -179,12 +179,14 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let mut out = std::io::stdout();
     let mut stream = Stream::new();
     let mut checker = Checker::new(Keyed(Register(None)), Limits::default());
+
     let began = Instant::now();
     let mut at_a_fifth = 0;
     for tenth in 1..=10 {
         while stream.started < operations * tenth / 10 {
             stream.step(&mut checker)?;
         }
+
         let held = checker.held();
         let resident = resident()?;
         if tenth == 2 {
@@ -201,6 +203,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             stream.started as f64 / began.elapsed().as_secs_f64(),
         )?;
     }
+
     let growth = resident()? as f64 / at_a_fifth as f64 - 1.0;
     let summary = checker.finish();
     writeln!(
@@ -211,6 +214,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         summary.keys,
         100.0 * growth
     )?;
+
     let good = summary.ruling == Verdict::Valid && growth <= 0.2;
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -189,6 +189,7 @@ fn generate(transactions: usize, system: System) -> History {
     let mut store = Store::new();
     let lists = ListText::new();
     let mut clients: Vec<_> = (0..CLIENTS as u64).map(|process| (process, Client::Idle)).collect();
+
     while history.len() < transactions {
         let client = store.random.below(CLIENTS);
         let (process, state) = &mut clients[client];
@@ -208,6 +209,7 @@ fn generate(transactions: usize, system: System) -> History {
             }
         };
     }
+
     for (_, state) in clients {
         if let Client::Executed(txn, ops, Outcome::Ok | Outcome::Info) = state {
             complete(&mut history, txn, Outcome::Info, ops, &lists);
@@ -273,6 +275,7 @@ fn measure(transactions: usize, system: System) -> Result<(), Box<dyn Error>> {
             expect(system, &report)?;
         }
     }
+
     let [collect, all, one_level] =
         times.map(|time| time.as_secs_f64() * 1_000.0 / f64::from(runs));
     let each = all * 1e6 / transactions as f64;

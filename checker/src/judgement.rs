@@ -174,12 +174,14 @@ fn message(judgement: &CheckResult) -> String {
     let mut seen = BTreeSet::new();
     violated.retain(|key| seen.insert(*key));
     let undecided: Vec<_> = judgement.unknown.iter().map(|found| found.key.as_deref()).collect();
+
     let rest = match judgement.valid {
         0 => String::new(),
         1 => " (the other key is legal)".to_owned(),
         valid => format!(" (the other {valid} keys are legal)"),
     };
     let reason = judgement.unknown.first().map_or("", |unknown| unknown.reason.as_str());
+
     match judgement.ruling {
         Verdict::Invalid if undecided.is_empty() => {
             format!("no order of the operations{} is legal{rest}", format_keys(&violated))

@@ -134,7 +134,8 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
     };
     let key_count = parts.len();
     let workers = options.threads.clamp(1, key_count.max(1));
-    // Of several keys, each first gets a short attempt, so that hard keys delay no violation.
+
+    // If there are several keys, each first gets a short attempt, so that hard keys delay no violation.
     let queue = Mutex::new(parts.into_iter());
     on_threads(workers, &|| {
         loop {
@@ -143,6 +144,7 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
             shared.decide(part.key, part.calls, limits);
         }
     });
+
     // The keys that remain undecided get the full budget.
     let hard = std::mem::take(&mut *lock_ignoring_poison(&shared.hard));
     let queue = Mutex::new(hard.into_iter());
@@ -157,6 +159,7 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
             shared.decide(key, Box::new(|_| calls), options.limits);
         }
     });
+
     CheckResult::from_decisions(
         shared.decisions.into_inner().unwrap_or_else(PoisonError::into_inner),
     )
@@ -271,11 +274,13 @@ impl<'k> SharedState<'_, 'k> {
             let mut budget = budget.halt_after_violation(&self.violated);
             let mut history = KeyHistory::new(key.clone(), calls);
             let decision = decide(&mut history, options, &mut budget);
+
             let is_halted = matches!(decision, Decision::Unknown(UnknownKey { halt: Some(_), .. }));
             let is_hard = is_halted && limits.steps < options.limits.steps;
             let kept_for_retry = is_hard.then(|| (history.into_calls(), reservation));
             (decision, kept_for_retry)
         }));
+
         let decision = match decided {
             Ok((_, Some((calls, reservation)))) => {
                 lock_ignoring_poison(&self.hard).push((key, calls, reservation));
@@ -284,6 +289,7 @@ impl<'k> SharedState<'_, 'k> {
             Ok((decision, None)) => decision,
             Err(panic) => panicked(key.clone(), &*panic),
         };
+
         if let Decision::Invalid { .. } = decision {
             self.violated.store(true, Ordering::Relaxed);
         }

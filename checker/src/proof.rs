@@ -97,17 +97,20 @@ pub(crate) fn from_specialised(
     if !history.wants_proof {
         return Decision::Unproven;
     }
+
     let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
         let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
         let certify = false;
         history.calls.subset(&started, horizon).specialised(certify, budget).ok()
     });
+
     let (by, places) = conflict;
     let key = history.key.clone();
     if let Some(excerpt) = excerpt(&*history.calls, &places) {
         let exact = true;
         return confirm_all(KeyHistory::new(key, excerpt), by, exact, options);
     }
+
     // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
     if exact && history.has_touching_calls() && history.compute_effects(budget).is_ok() {
         let end = history.last_end(&places);
@@ -117,6 +120,7 @@ pub(crate) fn from_specialised(
             SearchOutcome::Halted(_) => exact = false,
         }
     }
+
     confirm_all(KeyHistory::new(key, history.calls.subset(&places, u64::MAX)), by, exact, options)
 }
 
@@ -167,6 +171,7 @@ pub(crate) fn from_register_algorithm(
             let certify = false;
             blocks::decide_with(policy, history, horizon, certify, budget).ok()
         });
+
     let (by, conflicting) = conflict;
     let end = history.last_end(&conflicting);
     // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
@@ -175,6 +180,7 @@ pub(crate) fn from_register_algorithm(
     } else {
         None
     };
+
     let start = match earlier_search {
         Some(SearchOutcome::Illegal) => Start::Searched(None),
         Some(SearchOutcome::Halted(_)) => {
@@ -187,6 +193,7 @@ pub(crate) fn from_register_algorithm(
             Start::Conflict { conflicting, horizon: end, earliest }
         }
     };
+
     let counterexample = shrink(history, start, budget.spent(), options);
     confirm(history, by, &counterexample, options)
 }
@@ -238,6 +245,7 @@ pub(crate) fn confirm(
             );
         }
     }
+
     // The explanation cuts the history, so the effects of unanswered calls are needed.
     let known = history
         .compute_open_effects(&mut Budget::new(Limits { steps: u64::MAX, ..limits }, &|| false));

@@ -69,6 +69,7 @@ fn try_algorithms(
             return Ok(proof::from_specialised(history, (by, calls), options, budget));
         }
     }
+
     history.compute_effects(budget)?;
     if let Some(decision) = try_registers(
         history,
@@ -80,6 +81,7 @@ fn try_algorithms(
     )? {
         return Ok(decision);
     }
+
     // A short search decides most histories. With a coarse clock, it searches the refined calls. A
     // legal order of these is legal for the history. But if there is none, the history may still be
     // legal.
@@ -94,11 +96,13 @@ fn try_algorithms(
         SearchOutcome::Halted(halt) if halt != Halt::Steps => return Err(halt),
         SearchOutcome::Illegal | SearchOutcome::Halted(_) => {}
     }
+
     if let Some(decision) =
         try_registers(history, coarse.as_mut(), AmbiguityPolicy::Guess, attempts, options, budget)?
     {
         return Ok(decision);
     }
+
     let (found, progress, counterexample) =
         search_fully(history, coarse.as_mut(), (found, progress), options, budget);
     attempts.progress = progress;
@@ -199,12 +203,14 @@ fn run_algorithm(
     let Some(CoarseTimes { successors, refined }) = coarse else {
         return algorithm(history, options.certify, budget);
     };
+
     history.swap_times(refined);
     let found = algorithm(history, options.certify, budget);
     history.swap_times(refined);
     if let legal @ Finding::Legal { .. } = found? {
         return Ok(legal);
     }
+
     // The order is required even without a certificate, because it may violate process order.
     let certify = true;
     Ok(match algorithm(history, certify, budget)? {
@@ -278,6 +284,7 @@ fn search_fully(
         Some(_) => vec![(true, options.limits.steps / 4), (false, short_limit), (false, u64::MAX)],
         None => vec![(false, u64::MAX)],
     };
+
     let (mut found, mut last_progress) = first_search;
     let mut farthest = last_progress;
     let mut counterexample = None;
@@ -294,20 +301,24 @@ fn search_fully(
                 return (SearchOutcome::Illegal, farthest, counterexample);
             }
         }
+
         if is_refined && found == SearchOutcome::Illegal {
             // The refined calls are known to have no legal order, so a longer search would not
             // help.
             continue;
         }
+
         let refined = if is_refined { coarse.as_deref_mut() } else { None };
         (found, last_progress) = match search_refined(history, refined, step_limit, budget) {
             Ok(searched) => searched,
             Err(halt) => return (SearchOutcome::Halted(halt), farthest, None),
         };
+
         let explored = farthest.explored + last_progress.explored;
         let farther =
             if last_progress.returns < farthest.returns { farthest } else { last_progress };
         farthest = Progress { explored, ..farther };
+
         let is_decided = match found {
             SearchOutcome::Legal(_) => true,
             SearchOutcome::Illegal => !is_refined,

@@ -226,6 +226,7 @@ pub fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
     const GAPS_LIMIT: usize = 3;
     /// How many times longer than the rest of the axis a gap must be.
     const LEAST_RATIO: u64 = 4;
+
     let mut gaps: Vec<(u64, u64)> = Vec::new();
     let mut length = 0;
     for &(start, end) in spans {
@@ -235,6 +236,7 @@ pub fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
         length = length.max(end);
     }
     gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
+
     // Take out the longest gaps one by one, until the last one taken dwarfs what is left of the axis.
     let mut longest = Vec::new();
     let mut remaining = length;

@@ -107,6 +107,7 @@ pub(crate) fn median(
         median.peak_bytes = median.peak_bytes.max(said.peak_bytes);
         median.by = said.by;
     }
+
     taken.sort_unstable();
     median.took = taken.get(times / 2).copied().unwrap_or_default();
     Ok(median)
@@ -130,6 +131,7 @@ fn measure(
             return Err(MeasureError::Failed(format!("it could not be started: {error}")));
         }
     };
+
     let lines = receive_lines(&mut child);
     let outcome = wait_for_result(&child, &lines, limits);
     // Killing the child fails if it has already ended, which is not an error.
@@ -158,6 +160,7 @@ fn wait_for_result(
     lines: &Receiver<String>,
     limits: MeasureLimits,
 ) -> Result<ChildOutput, MeasureError> {
+    // The child's first line says that the history is generated. Only then does the time limit start.
     match lines.recv_timeout(GENERATION_LIMIT) {
         Ok(_) => {}
         Err(RecvTimeoutError::Timeout) => return Err(MeasureError::TooLong(GENERATION_LIMIT)),
@@ -165,6 +168,7 @@ fn wait_for_result(
             return Err(MeasureError::Failed("it made no history".to_owned()));
         }
     }
+
     let begun = Instant::now();
     loop {
         match lines.recv_timeout(POLL_INTERVAL) {
@@ -177,6 +181,7 @@ fn wait_for_result(
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
+
         let status = fs::read_to_string(format!("/proc/{}/status", child.id()));
         if status.is_ok_and(|status| bytes_of(&status, "VmRSS:") > limits.bytes) {
             return Err(MeasureError::TooMuch(limits.bytes));

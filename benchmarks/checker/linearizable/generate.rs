@@ -82,8 +82,11 @@ pub(crate) fn history<S: SequentialSpec>(
 ) -> Vec<Call<S>> {
     let mut random = Random::new(load.seed);
     let times = times(load, &mut random);
+
+    // The calls are performed in the order in which they take effect, which makes the history legal.
     let mut order: Vec<u32> = (0..times.len() as u32).collect();
     order.sort_unstable_by_key(|call| (times[*call as usize].effect, *call));
+
     let mut calls: Vec<Call<S>> = Vec::with_capacity(times.len());
     for index in order {
         let call = &times[index as usize];
@@ -99,6 +102,7 @@ pub(crate) fn history<S: SequentialSpec>(
         let index = u64::from(index);
         calls.push(Call { index, process: call.process, start: call.start, op, answer });
     }
+
     calls.sort_unstable_by_key(|call| call.index);
     calls
 }

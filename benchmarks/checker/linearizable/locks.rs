@@ -18,6 +18,7 @@ pub(crate) fn locks(load: Load) -> Vec<Call<Lock>> {
     let mut free = 0;
     let mut token = 0;
     let mut calls = Vec::with_capacity(load.operations);
+
     while calls.len() < load.operations {
         let client = next(&starts, free, &mut random);
         let owner = client as u64;
@@ -25,15 +26,20 @@ pub(crate) fn locks(load: Load) -> Vec<Call<Lock>> {
             let answer = Some(Answer { end, ret });
             calls.push(Call { index: 0, process: owner, start, op, answer });
         };
+
         token += 1;
         let acquired = free.max(starts[client]) + random.call_duration();
         call(Op::Acquire(owner), starts[client], acquired, Ret::Token(Some(token)));
+
         let releasing = acquired + 1;
         let released = releasing + random.call_duration();
         call(Op::Release(owner), releasing, released, Ret::Done);
+
+        // The release takes effect at some moment during its call.
         free = releasing + random.below(released - releasing + 1);
         starts[client] = released + 1;
     }
+
     calls.sort_by_key(|call| call.start);
     for (index, call) in (0..).zip(&mut calls) {
         call.index = index;

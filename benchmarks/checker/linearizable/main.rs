@@ -111,6 +111,7 @@ fn parse_selection(arguments: Vec<String>) -> Result<Selection, String> {
             _ => return Err(format!("unknown row or option `{argument}`")),
         }
     }
+
     if selection.plot.is_some() && !selection.includes(SCALING) {
         return Err("`--plot` draws row 8, which is not asked for".to_owned());
     }

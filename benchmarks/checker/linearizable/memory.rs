@@ -56,6 +56,7 @@ pub(crate) fn run(most_operations: usize) -> io::Result<bool> {
                 &unknown_percent.to_string(),
             ])
             .output()?;
+
         let said = String::from_utf8_lossy(&child.stdout);
         let figures: Vec<f64> =
             said.split_whitespace().filter_map(|word| word.parse().ok()).collect();
@@ -64,6 +65,7 @@ pub(crate) fn run(most_operations: usize) -> io::Result<bool> {
             right = false;
             continue;
         };
+
         let calls = operations as f64;
         // The tolerance covers partly used pages and the memory that the allocator keeps.
         let kept = taken <= 1.1 * counted;

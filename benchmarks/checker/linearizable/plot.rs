@@ -57,6 +57,7 @@ pub(crate) fn svg(lines: &[Line]) -> String {
          <title>Time of a check by operations, both logarithmic</title>\n"
     );
     axes(&mut svg);
+
     for (label, line, colour) in labels(lines) {
         let points: Vec<String> = line
             .points
@@ -74,6 +75,7 @@ pub(crate) fn svg(lines: &[Line]) -> String {
             line.name
         );
     }
+
     svg.push_str("</svg>\n");
     svg
 }
@@ -91,6 +93,7 @@ fn axes(svg: &mut String) {
             y + 4.0
         );
     }
+
     for size in SIZES {
         let _ = writeln!(
             svg,
@@ -102,6 +105,7 @@ fn axes(svg: &mut String) {
             count(size)
         );
     }
+
     let _ = writeln!(
         svg,
         "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">operations</text>",

@@ -149,6 +149,7 @@ impl Row {
         let asked = self.recipe.operations.min(effort.most_operations);
         let recipe = Recipe { operations: asked, ..self.recipe };
         let what = format!("row {:<3} {:<62}", self.name, describe(&recipe, self.seeds.len()));
+
         let mut right = match self.slowest(&recipe, effort) {
             Ok(median) => {
                 let figures = format!(
@@ -167,6 +168,7 @@ impl Row {
                 !error.is_defect()
             }
         };
+
         for recipe in self.comparisons {
             let recipe = Recipe { operations: recipe.operations.min(asked), ..*recipe };
             right &= compare(&recipe, effort)?;
@@ -237,6 +239,7 @@ fn compare(recipe: &Recipe, effort: Effort) -> io::Result<bool> {
         };
         line.push_str(&format!(" {:<32}", format!("{} {said}", tool.name())));
     }
+
     print_line(line.trim_end())?;
     Ok(right)
 }

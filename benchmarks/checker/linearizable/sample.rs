@@ -120,6 +120,7 @@ fn theirs<S: InitialState>(calls: Vec<Call<S>>, tool: Tool) -> Result<ChildOutpu
     for call in calls {
         keys.entry(S::key(&call.op)).or_default().push(call);
     }
+
     let asked = thread::scope(|scope| {
         let ask = || -> Result<(Verdict, Duration), String> {
             let begun = Instant::now();
@@ -135,9 +136,11 @@ fn theirs<S: InitialState>(calls: Vec<Call<S>>, tool: Tool) -> Result<ChildOutpu
             }
             Ok((verdict, begun.elapsed()))
         };
+
         let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, ask);
         thread.map_err(|error| error.to_string())?.join().map_err(|_| "it panicked".to_owned())?
     });
+
     let peak_bytes = peak_bytes();
     asked.map(|(verdict, took)| ChildOutput { verdict, by: "-".to_owned(), took, peak_bytes })
 }

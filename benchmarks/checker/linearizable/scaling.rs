@@ -66,6 +66,7 @@ pub(crate) fn run(effort: Effort) -> io::Result<(Vec<Line>, bool)> {
     let sizes = || SIZES.into_iter().filter(|size| *size <= effort.most_operations);
     let head: String = sizes().map(|size| format!("{:>12}", count(size))).collect();
     print_line(&format!("row 8   {:<22}{head}    slope", "operations"))?;
+
     let mut lines = Vec::new();
     let mut right = true;
     for kind in KINDS {
@@ -88,6 +89,7 @@ pub(crate) fn run(effort: Effort) -> io::Result<(Vec<Line>, bool)> {
                 }
             }
         }
+
         print_line(&format!(
             "{text}    {:<34} {by}",
             verdict(&line.points, line.points.len() == sizes().count())

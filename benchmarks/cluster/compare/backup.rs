@@ -30,6 +30,7 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
     print_line("writing 1 GiB")?;
     fill_gibibyte(&cluster).await?;
     fill(&cluster).await?;
+
     let mut without = Vec::new();
     let mut with = Vec::new();
     let mut growth = Vec::new();
@@ -46,6 +47,7 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
         let (seen, during) = with_peak_memory(pid, window(&cluster, None, LOAD, WINDOW)).await?;
         let (summary, took) = copying.await??;
         print_window("backup ", LOAD, &seen)?;
+
         let keys = summary.keys;
         let size = summary.bytes >> 20;
         let took = took.as_secs_f64();
@@ -57,6 +59,7 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
         growth.push(100.0 * during / before);
         seconds.push(took);
     }
+
     let p99 = |windows: &[Window]| median(windows.iter().map(|window| window.percentile(99)));
     let line =
         |what: &str, ours, unit| Line { what: format!("1 GiB: {what}"), ours, etcd: None, unit };

@@ -52,9 +52,12 @@ pub(crate) async fn kill_leader(cluster: &mut Cluster) -> Result<Downtime> {
             writers.spawn(write(client, Arc::clone(&acknowledged)));
         }
     }
+
     sleep(SETTLE_TIME).await;
     let killed = Instant::now();
     cluster.members[leader].kill();
+
+    // Only a write that began after the kill shows that the cluster serves again.
     let after = async {
         loop {
             sleep(WRITE_PAUSE).await;
@@ -67,8 +70,10 @@ pub(crate) async fn kill_leader(cluster: &mut Cluster) -> Result<Downtime> {
     };
     let first = timeout(RECOVERY_TIMEOUT, after).await.map_err(|_| "no write was acknowledged")?;
     writers.shutdown().await;
+
     let campaigns = cluster.members.iter().filter_map(|member| member.campaigned_after(killed));
     let campaign = campaigns.min().ok_or("no survivor said that its election timer had fired")?;
+
     cluster.start_member(leader)?;
     cluster.leader().await?;
     sleep(SETTLE_TIME).await;

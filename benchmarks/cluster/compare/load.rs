@@ -168,6 +168,7 @@ pub(crate) async fn window(
     let servers = cluster.pids();
     let idle = idle.map(Cluster::pids).unwrap_or_default();
     let syncs = cluster.syncs().await?;
+
     let meter = Arc::new(Meter::default());
     let mut clients = JoinSet::new();
     match load {
@@ -194,6 +195,7 @@ pub(crate) async fn window(
             }
         }
     }
+
     sleep(WARM_UP).await;
     let before = cpu::sample(&servers, &idle)?;
     meter.recording.store(true, Ordering::Relaxed);
@@ -201,6 +203,7 @@ pub(crate) async fn window(
     meter.recording.store(false, Ordering::Relaxed);
     let used = cpu::sample(&servers, &idle)?.since(&before);
     clients.shutdown().await;
+
     let after = cluster.syncs().await?;
     let Results { mut latencies_us, failures, complaints } = std::mem::take(&mut *meter.results());
     if latencies_us.is_empty() {
@@ -209,6 +212,7 @@ pub(crate) async fn window(
         );
     }
     latencies_us.sort_unstable();
+
     let syncs = after.zip(syncs).map(|(after, before)| after - before);
     if matches!(load, Load::Write(_) | Load::WriteStream(..)) && syncs == Some(0) {
         return Err("writes were acknowledged and nothing was synced".into());
@@ -248,10 +252,12 @@ async fn session(
         };
         SessionRequest { id, call: Some(Call::Execute(request)) }
     };
+
     let mut began = vec![Instant::now(); outstanding];
     for id in 0..outstanding as u64 {
         sender.send(next(id)).await?;
     }
+
     let mut answers = kv.session(ReceiverStream::new(calls)).await?.into_inner();
     while let Some(SessionResponse { id, answer }) = answers.message().await? {
         let began = began.get_mut(id as usize).ok_or("an answer to nothing")?;

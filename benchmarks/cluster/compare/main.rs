@@ -104,6 +104,7 @@ fn parse_arguments(arguments: &[String]) -> Result<Options> {
     let rounds = 3;
     let kills = 20;
     let mut options = Options { rows: Vec::new(), window, rounds, kills, write: None };
+
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         let mut value = || arguments.next().ok_or(format!("{argument} needs a value"));
@@ -122,6 +123,7 @@ fn parse_arguments(arguments: &[String]) -> Result<Options> {
             }
         }
     }
+
     if options.rows.is_empty() {
         options.rows = ROWS.map(str::to_owned).into();
     }
@@ -146,6 +148,7 @@ async fn compare(options: &Options) -> Result<()> {
     if version.is_none() {
         print_line("etcd is not on the path: only this cluster is measured")?;
     }
+
     let mut pair = Pair {
         ours: Cluster::start(System::Ours).await?,
         etcd: match version {
@@ -158,6 +161,7 @@ async fn compare(options: &Options) -> Result<()> {
         print_line(&format!("{row}:"))?;
         lines.extend(rows::measure(row, &mut pair, options).await?);
     }
+
     let table = table::markdown(&lines);
     print_line(&format!("\n{table}"))?;
     match &options.write {

@@ -45,6 +45,7 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
                 plain.push(seen);
             }
         }
+
         let rate = |windows: &[Window]| median(windows.iter().map(Window::per_second));
         let line = |what: &str, ours, unit| Line {
             what: format!("writes, {how}: {what}"),

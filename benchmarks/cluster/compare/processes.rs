@@ -146,6 +146,7 @@ impl Cluster {
         let peers: Vec<_> = addresses.iter().copied().step_by(3).collect();
         let links = if layout.has_links { Some(Links::start(&peers).await?) } else { None };
         drop(ports);
+
         let member = |own: &[SocketAddr]| Member {
             peer: own[0],
             client: own[1],
@@ -156,6 +157,7 @@ impl Cluster {
         let members = addresses.chunks(3).map(member).collect();
         let mut cluster =
             Cluster { system, members, layout, links, directory: tempfile::tempdir()? };
+
         for place in 0..cluster.members.len() {
             cluster.start_member(place)?;
         }

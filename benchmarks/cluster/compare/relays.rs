@@ -70,6 +70,7 @@ async fn savings(options: &Options) -> Result<Vec<Line>> {
                 let leader = cluster.leader().await?;
                 let links = cluster.links()?;
                 links.limit(leader, limit);
+
                 let mut writers = Writers::default();
                 writers.add(&cluster.members[leader], WRITERS, b"").await?;
                 let (rate, bytes) = writers.rate(options.window, || links.sent()[leader]).await?;
@@ -77,6 +78,7 @@ async fn savings(options: &Options) -> Result<Vec<Line>> {
                 if cluster.leader().await? != leader {
                     return Err("the leader changed during a window".into());
                 }
+
                 let link = if limit.is_some() { "limited" } else { "unlimited" };
                 print_line(&format!(
                     "  {relays} relays, {link}: {rate:.0}/s, {bytes:.0} bytes each"
@@ -84,6 +86,7 @@ async fn savings(options: &Options) -> Result<Vec<Line>> {
                 figures.push(if limit.is_some() { rate } else { bytes });
             }
         }
+
         let [without, with] = figures.map(|figures| median(figures.into_iter()));
         let (what, unit) = match limit {
             None => ("bytes that the leader sends per entry".to_owned(), "bytes"),

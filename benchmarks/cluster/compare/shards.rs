@@ -38,6 +38,7 @@ async fn writes(options: &Options) -> Result<Vec<Line>> {
     let many = Layout { nodes: 3 * SHARDS as usize, shards: SHARDS, ..single };
     let clusters =
         [(Cluster::start_with(single).await?, 1), (Cluster::start_with(many).await?, SHARDS)];
+
     let mut rates = [Vec::new(), Vec::new()];
     for _ in 0..options.rounds {
         for ((cluster, groups), rates) in clusters.iter().zip(&mut rates) {
@@ -47,6 +48,7 @@ async fn writes(options: &Options) -> Result<Vec<Line>> {
                 1 => vec![cluster.leader().await?],
                 _ => leaders(cluster, *groups).await?,
             };
+
             let mut writers = Writers::default();
             for (number, leader) in (0..).zip(leaders) {
                 let prefix = founding_key(number, *groups);
@@ -57,6 +59,7 @@ async fn writes(options: &Options) -> Result<Vec<Line>> {
             rates.push(rate);
         }
     }
+
     let [single, many] = rates.map(|rates| median(rates.into_iter()));
     let what =
         format!("writes with {} kB/s at each node, {WRITERS} clients a group", NODE_RATE / 1000);

@@ -157,6 +157,7 @@ impl Crowd {
         let mut moments: BinaryHeap<Reverse<(u64, Stage, usize)>> = (0..CLIENTS)
             .map(|client| Reverse((1_000_000 + client as u64, Stage::Begin, client)))
             .collect();
+
         let mut begun = 0;
         let mut index = 0..;
         while let Some(Reverse((time, stage, number))) = moments.pop() {
@@ -174,11 +175,13 @@ impl Crowd {
                     client.ends = time + lasts;
                     client.is_answered = store.below(100) >= self.unknown_percent;
                     client.acts = client.is_answered || store.below(2) == 0;
+
                     let (f, key, value) = store.choose(self.kinds, client.seen.clone());
                     let process = Process::Client(client.process);
                     let event = client.event.clone();
                     client.event =
                         Event { process, f: f.to_owned(), key: Some(key), value, ..event };
+
                     moments.push(Reverse((time + store.below(lasts), Stage::Act, number)));
                     moments.push(Reverse((client.ends, Stage::End, number)));
                     client.event.clone()
@@ -193,6 +196,7 @@ impl Crowd {
                     event
                 }
             };
+
             let index = index.next().unwrap_or_default();
             writer.append(&Event { index, time: Nanos(time), ..event })?;
         }

@@ -44,13 +44,16 @@ fn measure() -> Result<(), Box<dyn Error>> {
         ["--keep", directory] => Path::new(directory),
         _ => return Err("expected no argument, or `--keep DIR`".into()),
     };
+
     let mut out = std::io::stdout().lock();
     writeln!(out, "| file | bytes | median | least | most | asked for |")?;
     writeln!(out, "|---|---|---|---|---|---|")?;
+
     for (name, crowd, asked) in ROWS {
         let path = directory.join(name).with_extension("jsonl");
         crowd.write(BufWriter::new(Confined::entry(&path).create()?))?;
         let megabytes = path.metadata()?.len() / 1_000_000;
+
         let mut times = Vec::with_capacity(TIMES);
         for _ in 0..TIMES {
             times.push(check(&path)?);

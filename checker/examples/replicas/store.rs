@@ -78,6 +78,7 @@ pub(crate) fn simulate(
     let mut store = Store { design, replicas, isolated: None };
     // For each client: its process, and its open operation with whether that has taken effect.
     let mut sessions = Vec::from_iter((0..clients as u32).map(|process| (process, None)));
+
     let mut records = Vec::<Record>::new();
     let mut ended = 0;
     let mut time = 0;
@@ -85,6 +86,7 @@ pub(crate) fn simulate(
         time += 1;
         store.isolated = [None, Some(1), None, Some(2)][(time / PHASE % 4) as usize];
         store.fetch(below(REPLICAS), below(4 * REPLICAS));
+
         let client = below(clients);
         let replica = client % REPLICAS;
         let (process, open) = &mut sessions[client];
@@ -153,6 +155,7 @@ impl Store {
         let next = (replica + 1 + record.value as usize % 2) % REPLICAS;
         let entry = (key, record.value, replica);
         let own = &mut self.replicas[replica];
+
         match (self.design, record.is_write) {
             (Design::Log, true) if self.isolated == Some(replica) => return false,
             (Design::Log, true) => {

@@ -114,6 +114,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             _ => return Err(format!("there is no setting `{name}`").into()),
         }
     }
+
     let histories =
         [("even", false), ("hot", true)].map(|(name, is_hot)| (name, simulate(&settings, is_hot)));
     if let Some(folder) = folder {
@@ -121,8 +122,10 @@ fn main() -> Result<(), Box<dyn Error>> {
             .iter()
             .try_for_each(|(name, all)| write_files(all, &Path::new(&folder).join(name)));
     }
+
     let columns = ["history"].into_iter().chain(NAMED.map(|(name, _)| name)).chain(["table"]);
     print_row(columns.map(str::to_owned))?;
+
     let table = Vec::from_iter(Level::ALL.into_iter().rev());
     for (keys, all) in &histories {
         for (times, history) in [("times", with_times(all)), ("sessions", without_times(all))] {

@@ -49,6 +49,7 @@ pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
     let mut versions = vec![vec![(0, 0)]; keys];
     let mut used = vec![0; keys];
     let mut open: Vec<Option<Transaction>> = (0..settings.sessions).map(|_| None).collect();
+
     let mut committed = Vec::new();
     let mut now = 0_usize;
     while committed.len() < settings.transactions {
@@ -59,12 +60,14 @@ pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
             let is_unchanged = |op: &Op| {
                 versions[op.key].last().is_some_and(|last| last.0 <= transaction.snapshot)
             };
+            // The first committer wins: a transaction aborts if a key that it writes has changed.
             if writes().all(is_unchanged) {
                 writes().for_each(|op| versions[op.key].push((now, op.value)));
                 committed.push(Transaction { end: now, ..transaction });
             }
             continue;
         }
+
         let snapshot = now.saturating_sub((random.fraction() * settings.lag as f64) as usize);
         let mut ops: Vec<Op> = Vec::new();
         while ops.len() < settings.operations.min(keys) {
@@ -84,6 +87,7 @@ pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
         }
         open[session] = Some(Transaction { session, snapshot, start: now, end: 0, ops });
     }
+
     committed.sort_by_key(|transaction| transaction.start);
     committed
 }

@@ -51,6 +51,7 @@ pub(crate) fn longest_order(
         let complete = orders.seen.len() < MOST_VISITS;
         return LongestOrder { complete, ..orders.best };
     }
+
     // There are too many calls to try all orders, so search the part before the last answer.
     let steps = options.limits.steps.min(MOST_STEPS);
     let mut budget = Budget::new(Limits { steps, ..options.limits }, options.stop);
@@ -59,6 +60,7 @@ pub(crate) fn longest_order(
         SearchOutcome::Legal(order) => order,
         SearchOutcome::Illegal | SearchOutcome::Halted(_) => Vec::new(),
     };
+
     let mut states = vec![0];
     for &place in &order {
         states.push(space.apply(states[states.len() - 1], place));
@@ -127,12 +129,14 @@ impl<'a> OrderSearch<'a> {
             return;
         }
         self.record_if_best(states, order);
+
         for (bit, &place) in self.calls.iter().enumerate() {
             let is_done = done >> bit & 1 == 1;
             let awaits_predecessor = self.before[bit] & !done != 0;
             if is_done || awaits_predecessor {
                 continue;
             }
+
             let use_answer = true;
             let (successors, _) = self.space.successors(state, place, use_answer);
             for after in successors {

@@ -36,6 +36,7 @@ pub(crate) fn explain(
         operations: history.calls.earlier(),
         state: history.calls.describe_state(0),
     });
+
     let mut violation = Violation {
         key: history.key.clone(),
         operations,
@@ -51,11 +52,13 @@ pub(crate) fn explain(
         violation.sentences = sentences::summary(history, counterexample);
         return violation;
     }
+
     let calls = &counterexample.calls;
     // The space begins with a single state: the initial state, which has the number 0.
     let mut space = history.calls.state_space(1);
     let found = longest_order(history, &mut *space, calls, options);
     violation.steps = steps(history, &*space, &found);
+
     let LongestOrder { order, states, complete, others } = found;
     let mut dead_end = |order: Vec<u32>, state: StateId| DeadEnd {
         blocked: blocked(history, &mut *space, calls, &order, state),
@@ -67,6 +70,7 @@ pub(crate) fn explain(
         others.into_iter().map(|(order, state)| dead_end(order, state)).collect();
     violation.sentences =
         sentences::sentences(history, counterexample, (&longest, complete), &others, options);
+
     let configuration = |DeadEnd { order, state, blocked }| Configuration {
         order: indexes(&order),
         state,
@@ -130,6 +134,7 @@ pub(crate) fn why(
             ),
         });
     }
+
     if !successors.is_empty() {
         return None;
     }

@@ -32,6 +32,7 @@ pub(super) fn sentences(
 ) -> Vec<String> {
     let names = names(history, counterexample, options);
     let writer = SentenceWriter { history, counterexample, found, options, names };
+
     let mut sentences: Vec<String> = earlier(history).into_iter().collect();
     sentences.extend(writer.precedences());
     sentences.extend(writer.unknown());
@@ -42,6 +43,7 @@ pub(super) fn sentences(
         sentences.extend(writer.no_way_back(*place));
     }
     sentences.extend(others.iter().take(MOST_OTHERS).map(|other| writer.other(other)));
+
     sentences.push(match counterexample.calls.len() {
         1 => "So no order is legal.".to_owned(),
         count => format!("So no order of these {count} operations is legal."),
@@ -74,6 +76,7 @@ fn names(
     };
     let described: Vec<(String, Option<String>)> =
         counterexample.calls.iter().map(describe).collect();
+
     let mut names = Vec::with_capacity(described.len());
     for (nth, description) in described.iter().enumerate() {
         let (text, label) = description;
@@ -83,6 +86,7 @@ fn names(
             let number = described[..=nth].iter().filter(|other| *other == description).count();
             details.push(format!("{number} of {alike}"));
         }
+
         if details.is_empty() {
             names.push(text.clone());
         } else {
@@ -231,6 +235,7 @@ impl SentenceWriter<'_> {
         if self.history.calls.earlier() > 0 || self.history.effects.iter().any(is_unclear) {
             return None;
         }
+
         let leaves_needed = |other: &&u32| resulting_state(self.history, **other) == Some(needed);
         let (ordered_writers, remaining_writers): (Vec<u32>, Vec<u32>) = self
             .counterexample
@@ -241,6 +246,7 @@ impl SentenceWriter<'_> {
         if !remaining_writers.is_empty() {
             return None;
         }
+
         let state = self.history.calls.describe_state(needed);
         Some(match &ordered_writers[..] {
             // State 0 is the initial state.

@@ -119,6 +119,7 @@ pub(crate) fn decide_with(
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     budget.hold(BYTES_PER_CALL * key_history.calls.len() as u64)?;
+
     let mut has_cas = false;
     let mut sources = Sources::new(policy);
     let settled = RegisterHistory::new(key_history, horizon, budget).and_then(|history| {
@@ -130,6 +131,7 @@ pub(crate) fn decide_with(
         }
         outcome
     });
+
     let by = if has_cas { BLOCKS } else { ZONES };
     match settled {
         Ok(order) => Ok(Finding::Legal { by, order }),
@@ -154,6 +156,7 @@ fn put_in_order(
     if sources.unclear.is_empty() {
         return arrange_all(history, sources, certify, budget);
     }
+
     // First look for a conflict among the calls whose source is known. If there is one, the other
     // calls do not matter.
     let blocks = Blocks::new(history, sources, budget)?;
@@ -161,9 +164,11 @@ fn put_in_order(
     arrange(&blocks.zones).map_err(|(a, b)| blocks.conflict(a, b))?;
     mismatch::check(history, sources, &blocks, budget)?;
     drop(blocks);
+
     if !guess::choose_sources(history, sources, budget)? {
         return Err(NoOrder::Declined(SEVERAL_SOURCES));
     }
+
     // A conflict may now be due to a wrong guess, so it proves nothing.
     let certify = true;
     arrange_all(history, sources, certify, budget).map_err(|error| match error {

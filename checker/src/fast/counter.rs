@@ -98,6 +98,7 @@ pub(crate) fn counter(
         }
         Adds::Unclear(reason) => return Ok(Finding::Declined(reason)),
     };
+
     reads.sort_by_key(|read| read.end);
     let mut conflict = match steps::assign(&adds, &reads, budget)? {
         Ok(assignment) => {
@@ -106,6 +107,7 @@ pub(crate) fn counter(
         }
         Err(conflict) => conflict,
     };
+
     // An illegal history stays illegal with more reads, so binary search finds the shortest illegal
     // prefix of the reads.
     let mut legal = 0;
@@ -117,6 +119,7 @@ pub(crate) fn counter(
             Err(found) => (illegal, conflict) = (half, found),
         }
     }
+
     // If the last read of that prefix is wrong on its own, the proof needs no other read.
     let last = illegal - 1;
     if steps::assign(&adds, &reads[last..illegal], budget)?.is_err() {
@@ -138,9 +141,11 @@ fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
         Some(second) if second.end < first.start => (Some(second), first),
         Some(second) => (Some(first), second),
     };
+
     let early_may_count = |add: &Add| early.is_some_and(|read| add.start <= read.end);
     let between = |add: &Add| add.end < late.start && !early_may_count(add);
     let early_value = early.map_or(0, |read| read.value);
+
     // If the two reads differ by d, then d + 1 adds are enough for a contradiction.
     let enough = late.value.saturating_add(1).saturating_sub(early_value) as usize;
     let mut calls: Vec<u32> =
@@ -150,6 +155,7 @@ fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
         let started = adds.iter().filter(|add| add.start <= late.end);
         calls = started.map(|add| add.place).collect();
     }
+
     calls.extend(adds.iter().filter(|add| early_may_count(add)).map(|add| add.place));
     calls.extend(early.map(|read| read.place));
     calls.push(late.place);

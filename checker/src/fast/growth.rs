@@ -158,6 +158,7 @@ impl AppendOnlyHistory {
             is_placed: vec![false; self.appends.len()],
             unshown: None,
         };
+
         for &(_, event) in &self.events {
             budget.spend(1)?;
             let outcome = match event {

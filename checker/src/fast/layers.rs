@@ -74,6 +74,7 @@ pub(crate) fn arrange(
         placed.iter().copied().filter(|placed| placed.span.answered).collect();
     by_end.sort_unstable_by_key(|placed| (placed.span.end, placed.span.call));
     let mut ended = by_end.into_iter().peekable();
+
     // The call in the highest layer among those that ended before `early` started.
     let mut highest: Option<LayeredCall> = None;
     for &early in &placed {
@@ -88,6 +89,7 @@ pub(crate) fn arrange(
             return Ok(LayerOrderResult::Conflict { early, late });
         }
     }
+
     // The sort is stable, so the calls of a layer stay in the order of their starts.
     placed.sort_by_key(|placed| placed.layer);
     Ok(LayerOrderResult::Order(placed.into_iter().map(|placed| placed.span.call).collect()))
@@ -118,6 +120,7 @@ mod tests {
                 kinds.push((layer, start, u64::MAX));
             }
         }
+
         let mut orders = 0;
         let mut conflicts = 0;
         let precedes = |a: &LayeredCall, b: &LayeredCall| a.span.end < b.span.start;
@@ -132,6 +135,7 @@ mod tests {
                     let offends = |early: &LayeredCall, late: &LayeredCall| {
                         early.layer < late.layer && precedes(late, early)
                     };
+
                     match arranged(&calls) {
                         LayerOrderResult::Order(order) => {
                             orders += 1;
@@ -156,6 +160,7 @@ mod tests {
                 }
             }
         }
+
         println!("{orders} sets of layered calls in order, {conflicts} in conflict");
         assert!(orders > 10_000 && conflicts > 5_000);
     }

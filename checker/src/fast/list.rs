@@ -42,9 +42,11 @@ pub(crate) fn list<T: Ord>(
     let mut initial_elements: Vec<&T> = initial.iter().collect();
     initial_elements.sort_unstable();
     sort::by_key(&mut reads, |(span, _)| span.end);
+
     // An error here holds reads that fit no common list. Their proof depends on whether elements
     // repeat, so it is built further down.
     let longest = longest_read(initial, &reads, budget)?;
+
     // The lookup fails, and hands the appends back, if an element repeats.
     let appends = match AddLookup::new(appends, |element| {
         initial_elements.binary_search(&element).is_ok()
@@ -52,6 +54,7 @@ pub(crate) fn list<T: Ord>(
         Ok(appends) => appends,
         Err(appends) => return list_with_repeats(initial.len(), &appends, &reads, longest, budget),
     };
+
     let history = ListHistory { initial, appends, reads };
     let longest = match longest {
         Ok(longest) => longest,
@@ -61,6 +64,7 @@ pub(crate) fn list<T: Ord>(
         Ok(positions) => positions,
         Err(calls) => return Ok(illegal(NAME, calls)),
     };
+
     match arrange(history.layers(longest, &positions), budget)? {
         LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
         LayerOrderResult::Conflict { early, late } => Ok(history.conflict(early, late)),
@@ -81,6 +85,7 @@ fn longest_read<'a, T: Eq>(
         if !elements.starts_with(initial) {
             return Ok(Err(vec![read]));
         }
+
         if let Some(earlier) = longest {
             let (_, earlier_elements) = earlier;
             if earlier_elements.starts_with(elements) {
@@ -108,6 +113,7 @@ fn list_with_repeats<T: Ord>(
         Ok(longest) => longest,
         Err(reads) => return Ok(fork_proof(appends, &reads)),
     };
+
     let mut elements: Vec<&T> = appends.iter().map(|(_, element)| *element).collect();
     elements.dedup();
     // Elements that were never appended share one number, because a read is wrong whichever of them
@@ -119,6 +125,7 @@ fn list_with_repeats<T: Ord>(
     let lengths = reads
         .iter()
         .map(|(span, shown)| growth::Read { span: *span, length: shown.len() - initial_count });
+
     let growth =
         AppendOnlyHistory::new(shown.collect(), numbered.collect(), lengths.collect(), budget)?;
     Ok(match growth.decide(budget)? {

@@ -72,6 +72,7 @@ pub(crate) fn lock(
             return Ok(finding);
         }
     }
+
     // Charge the budget for the sort below.
     budget.spend(holds.len() as u64)?;
     let tokens = holds.iter().filter(|hold| hold.token.is_some()).count();
@@ -90,6 +91,7 @@ fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding>
     if calls.windows(2).any(|pair| pair[0].span.end >= pair[1].span.start) {
         return Err(Finding::Declined("two operations of the same owner overlap"));
     }
+
     let mut last: Option<Hold> = None;
     for OwnerCall { action, span, .. } in calls {
         match (*action, &mut last) {
@@ -127,12 +129,14 @@ fn check_with_tokens(
     if let Some(first) = holds.first().filter(|first| first.token <= token) {
         return Ok(illegal(NAME, [first.acquire]));
     }
+
     // A hold can follow another only if its token is greater and the other was released.
     let wrong = |a: &Hold, b: &Hold| a.token == b.token || a.release.is_none();
     let pairs = holds.windows(2).filter(|pair| wrong(&pair[0], &pair[1]));
     if let Some(pair) = pairs.min_by_key(|pair| pair[0].acquire.end.max(pair[1].acquire.end)) {
         return Ok(illegal(NAME, pair.iter().flat_map(|hold| hold.spans())));
     }
+
     let mut placed = Vec::with_capacity(2 * holds.len());
     // Hold n has its acquire in layer 2n and its release in layer 2n + 1.
     for (number, hold) in (0..).zip(&holds) {
@@ -140,6 +144,7 @@ fn check_with_tokens(
             placed.push(LayeredCall { layer, span });
         }
     }
+
     Ok(match layers::arrange(placed, budget)? {
         LayerOrderResult::Order(order) => Finding::Legal { by: NAME, order },
         LayerOrderResult::Conflict { early, late } => {

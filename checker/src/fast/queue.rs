@@ -167,6 +167,7 @@ fn different_items<T: Value>(
         Ok(read) => read,
         Err(reason) => return Ok(Finding::Declined(reason)),
     };
+
     let (taken_by_unknown, lost) = match losses::assign_lost_items(&history, budget)? {
         Ok(taken_by_unknown) => (taken_by_unknown, None),
         Err(lost) => (Vec::new(), Some(lost)),
@@ -176,16 +177,19 @@ fn different_items<T: Value>(
     let first_unknown_start = history.unknown.first().map_or(NEVER, |dequeue| dequeue.start);
     let never_empty = OccupiedTimes::new(&history, first_unknown_start, budget)?
         .find_never_empty(&history, budget)?;
+
     let contradictions = [item_violation, lost, overtaken, never_empty].into_iter().flatten();
     if let Some(mut first) = contradictions.min_by_key(|found| found.end) {
         first.calls.sort_unstable();
         first.calls.dedup();
         return Ok(Finding::Illegal { by: NAME, calls: first.calls });
     }
+
     // Without dequeues of unknown outcome, every empty answer has just been explained.
     if history.unknown.is_empty() && !certify {
         return Ok(Finding::Legal { by: NAME, order: Vec::new() });
     }
+
     for (item, dequeue) in taken_by_unknown {
         history.items[item as usize].dequeue = Some(dequeue);
     }
@@ -196,6 +200,7 @@ fn different_items<T: Value>(
             "when the queue was empty depends on which items the dequeues of unknown outcome took",
         ));
     };
+
     if !certify {
         return Ok(Finding::Legal { by: NAME, order: Vec::new() });
     }
@@ -223,6 +228,7 @@ fn equal_items<T: Value>(
     if let Some(found) = counting::find(&operations, budget)? {
         return Ok(Finding::Illegal { by: NAME, calls: found.calls });
     }
+
     let legal =
         |order| Finding::Legal { by: NAME, order: if certify { order } else { Vec::new() } };
     if operations.has_drains()
@@ -231,6 +237,7 @@ fn equal_items<T: Value>(
     {
         return Ok(legal(order));
     }
+
     let moments = operations.drain_moments();
     let timeline = Timeline::new(&operations, &DrainTiming::At(&moments));
     let order =

@@ -59,6 +59,7 @@ pub(crate) fn set<T: Ord>(
     let Ok(adds) = AddLookup::new(adds, |element| initial.contains(element)) else {
         return Ok(Finding::Declined("an element is added more than once"));
     };
+
     sort::by_key(&mut reads, |(span, _)| span.end);
     let history = GrowOnlyHistory { initial, adds, reads };
     let chain = match history.chain(budget)? {
@@ -69,6 +70,7 @@ pub(crate) fn set<T: Ord>(
         Ok(levels) => levels,
         Err(phantom) => return Ok(illegal(NAME, [phantom])),
     };
+
     match arrange(history.layers(&chain, &levels), budget)? {
         LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
         LayerOrderResult::Conflict { early, late } => {
@@ -108,10 +110,12 @@ pub(crate) fn mixed<T: Value + Ord>(
     };
     let shown: u64 = calls.iter().map(elements_shown).sum();
     budget.hold(MIXED_BYTES_PER_CALL * calls.len() as u64 + size_of::<u32>() as u64 * shown)?;
+
     let history = match SetHistory::new(initial, calls, budget)? {
         Ok(history) => history,
         Err(finding) => return Ok(finding),
     };
+
     let found = match budget.at_most(MOST_STEPS, |budget| fit(&history, budget)) {
         // If only this search reached its limit, the general search uses the remaining budget.
         Err(Halt::Steps) => {
@@ -121,6 +125,7 @@ pub(crate) fn mixed<T: Value + Ord>(
         }
         found => found?,
     };
+
     Ok(match found {
         FitResult::Order(order) if is_legal(initial, calls, &order, budget)? => {
             Finding::Legal { by: NAME, order }
@@ -141,6 +146,7 @@ fn is_legal<T: Value + Ord>(
     let mut set = initial.clone();
     let mut done = vec![false; calls.len()];
     let mut latest_start = 0;
+
     for &place in order {
         let call = &calls[place as usize];
         let end = call.answer.as_ref().map_or(u64::MAX, |answer| answer.end);
@@ -156,6 +162,7 @@ fn is_legal<T: Value + Ord>(
                 true
             }
         };
+
         if is_repeated || latest_start > end || !matches_answer {
             return Ok(false);
         }

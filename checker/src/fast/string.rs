@@ -85,6 +85,7 @@ pub(crate) fn string(
     if !initial.0.is_empty() {
         return Ok(Finding::Declined("the initial string is not empty"));
     }
+
     budget.with_reserved(BYTES_PER_CALL * calls.len() as u64, |budget| {
         let found = decide(calls, certify, budget)?;
         if !matches!(found, Finding::Declined(_)) || calls.len() <= MOST_CONFIRMED {
@@ -92,6 +93,7 @@ pub(crate) fn string(
             // smaller counterexample.
             return Ok(found);
         }
+
         match budget.at_most(MOST_STEPS_UNEXPLAINED, |budget| unexplained::find(calls, budget)) {
             Ok(Some(calls)) => return Ok(illegal(NAME, calls)),
             // Either the limit for this search is reached, or the whole budget is spent. In the
@@ -99,6 +101,7 @@ pub(crate) fn string(
             Ok(None) | Err(Halt::Steps) => budget.spend(1)?,
             Err(halt) => return Err(halt),
         }
+
         let order = repeated::find(calls, budget)?;
         Ok(order.map_or(found, |order| Finding::Legal { by: NAME, order }))
     })
@@ -110,6 +113,7 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
         Ok(texts) => texts,
         Err(why) => return Ok(Finding::Declined(why)),
     };
+
     let is_nested = texts.are_nested();
     if texts.are_only_appended() && (is_nested || texts.are_repeated()) {
         return only_appended(calls, &texts, is_nested, budget);
@@ -117,6 +121,7 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
     if is_nested {
         return Ok(Finding::Declined(NESTED));
     }
+
     let mut observed = ObservedStates::new(calls, texts);
     match observed.read(budget)? {
         Reads::Matched => {}
@@ -126,6 +131,7 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
     let Some(origins) = observed.origins(budget)? else {
         return Ok(Finding::Declined(REPEATED_TEXT_REASON));
     };
+
     let register = as_register(&observed, &origins, budget)?;
     let mut key_history = KeyHistory::new(None, erase(Register(Some(EMPTY)), 0, register));
     key_history.compute_effects(budget)?;
@@ -147,6 +153,7 @@ fn only_appended(
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     budget.hold((appended::BYTES_PER_CALL + list::BYTES_PER_CALL) * calls.len() as u64)?;
+
     let mut appends = Vec::new();
     let mut reads = Vec::new();
     for (place, call) in calls.iter().enumerate() {
@@ -159,6 +166,7 @@ fn only_appended(
             _ => {}
         }
     }
+
     if !is_nested {
         return appended(texts, &appends, reads, budget);
     }
@@ -233,6 +241,7 @@ fn as_register(
                 }
             },
         };
+
         let answer = call.answer.as_ref().map(|answer| Answer { end: answer.end, ret });
         let Call { index, process, start, .. } = *call;
         calls.push(Call { index, process, start, op, answer });
@@ -264,6 +273,7 @@ fn proof(
     // are in the proof but may still need a read that shows them.
     let mut new = conflict;
     let mut appends = Vec::new();
+
     loop {
         while let Some(place) = new.pop() {
             if !chosen.insert(place) {
@@ -273,6 +283,7 @@ fn proof(
             if let Op::Append(text) = &observed.calls[place as usize].op {
                 appends.push((place, observed.texts.number(text)));
             }
+
             let Some(string) = observed.answer(place) else { continue };
             let (parts, _) = observed.parts(string);
             budget.spend(parts.len() as u64)?;
@@ -287,6 +298,7 @@ fn proof(
                 new.extend(origins.because.get(&text).into_iter().flatten());
             }
         }
+
         let Some((place, text)) = appends.pop() else { break };
         // Add the shortest read that shows the result of this append.
         if !shown.contains(&text) {
@@ -294,6 +306,7 @@ fn proof(
             new.extend(state.map(|entry| entry.least));
         }
     }
+
     let span = |place: &u32| Span::new(*place as usize, &observed.calls[*place as usize]);
     Ok(illegal(NAME, chosen.iter().map(span)))
 }

@@ -132,12 +132,14 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             unknown_drains: Vec::new(),
             last: None,
         };
+
         for (place, call) in (0_u32..).zip(calls) {
             budget.spend(1)?;
             let answer = call.answer.as_ref();
             if answer.is_some_and(|answer| answer.end < call.start) {
                 return Ok(Err("an operation ends before it starts"));
             }
+
             let end = answer.map_or(u64::MAX, |answer| answer.end);
             match (&call.op, answer.map(|answer| &answer.ret)) {
                 (Op::Enqueue(item), None | Some(Ret::Done)) => items.puts.push(Put {
@@ -164,9 +166,11 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 _ => return Ok(Err(MISMATCHED_RESULT)),
             }
         }
+
         if items.last.is_some_and(|last| !items.is_last(last)) {
             return Ok(Err("the final drain was not the last operation"));
         }
+
         budget.spend((items.puts.len() + items.takes.len()) as u64)?;
         items.puts.sort_by(|a, b| a.item.cmp(b.item).then(a.start.cmp(&b.start)));
         items.takes.sort_by(|a, b| a.item.cmp(b.item).then(a.end.cmp(&b.end)));
@@ -196,6 +200,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         // The puts of the current item that have started and have no take yet, by outcome.
         let mut answered: Vec<u32> = Vec::new();
         let mut unknown: Vec<u32> = Vec::new();
+
         for (number, take) in self.takes.iter().enumerate() {
             budget.spend(1)?;
             let is_new_item = number == 0 || self.takes[number - 1].item != take.item;
@@ -203,6 +208,8 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 matching.unused.append(&mut answered);
                 unknown.clear();
             }
+
+            // Pass the puts of earlier items, and those of this item that started by the end of the take.
             while let Some((place, put)) =
                 puts.next_if(|(_, put)| (put.item, put.start) <= (take.item, take.end))
             {
@@ -214,12 +221,14 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                     matching.unused.push(place as u32);
                 }
             }
+
             let put = answered.pop().or_else(|| unknown.pop());
             matching.of_take.push(put.unwrap_or(u32::MAX));
             if put.is_none() && excess.as_ref().is_none_or(|excess| take.end < excess.end) {
                 excess = Some(Excess { take: number, end: take.end });
             }
         }
+
         matching.unused.append(&mut answered);
         let rest = puts.filter(|(_, put)| put.answered).map(|(place, _)| place as u32);
         matching.unused.extend(rest);
@@ -261,10 +270,12 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         budget.spend(proof.len() as u64)?;
         let takes = self.takes_of(item).iter().filter(ended);
         let takes: BTreeSet<u32> = takes.map(|take| take.place).collect();
+
         // A last drain must find every item that is left, so it depends on more calls.
         if self.last.is_some_and(|last| takes.contains(&last.place)) {
             return self.calls_about(vec![item], budget);
         }
+
         for place in takes {
             proof.insert(place);
             // A drain also relies on the puts of the other items that it shows.
@@ -340,12 +351,14 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 happened[place as usize] = true;
             }
         }
+
         // At the same moment, enqueues come before dequeues.
         let rank = |place: u32| match self.calls[place as usize].op {
             Op::Enqueue(_) => 0,
             Op::Dequeue | Op::Drain => 1,
             Op::LastDrain => 2,
         };
+
         if let Some(last) = self.last {
             // Calls of unknown outcome took the lost items. They are placed right before the last
             // drain.
@@ -360,6 +373,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 moments[*place as usize] = latest;
             }
         }
+
         let mut order: Vec<u32> =
             (0..self.calls.len() as u32).filter(|place| happened[*place as usize]).collect();
         sort::by_keys(&mut order, |place| (moments[*place as usize], rank(*place)));

@@ -56,6 +56,7 @@ pub(crate) fn arrange(zones: &[Zone]) -> Result<OrderedBlocks<'_>, (u32, u32)> {
     forward.sort_by_key(|place| zone(*place).first_end);
     others.sort_by_key(|place| zone(*place).last_start);
     let arranged = OrderedBlocks { zones, forward, others };
+
     for pair in arranged.forward.windows(2) {
         // The forward blocks before this pair do not overlap, so only neighbours have to be
         // compared.
@@ -63,6 +64,7 @@ pub(crate) fn arrange(zones: &[Zone]) -> Result<OrderedBlocks<'_>, (u32, u32)> {
             return Err((pair[0], pair[1]));
         }
     }
+
     let mut next = 0;
     for &place in &arranged.others {
         // Forward blocks do not overlap, so only one of them can conflict with this block: the last
@@ -122,6 +124,7 @@ mod tests {
         let kinds = MOMENTS * MOMENTS;
         let mut orders = 0_u64;
         let mut conflicts = 0_u64;
+
         for number in 0..kinds.pow(4) {
             let zones: Vec<Zone> = (0..4).map(|place| zone(number / kinds.pow(place))).collect();
             let zones: Vec<Zone> = zones
@@ -129,6 +132,7 @@ mod tests {
                 .map(|z| Zone { first_end: z.first_end % MOMENTS, last_start: z.last_start })
                 .collect();
             let conflict = (0..4).any(|a| (0..a).any(|b: usize| zones[a].conflicts_with(zones[b])));
+
             match arrange(&zones) {
                 Ok(arranged) => {
                     let order = arranged.order();
@@ -148,6 +152,7 @@ mod tests {
                 }
             }
         }
+
         println!("{orders} sets of zones in order, {conflicts} in conflict");
         assert!(orders > 10_000 && conflicts > 10_000);
     }

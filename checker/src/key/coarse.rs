@@ -84,6 +84,7 @@ pub fn refine_times(
         }
     }
     ends.sort_unstable();
+
     // Merge the starts with the ends, and number them all in that order.
     let mut refined = vec![(0, 0); successors.len()];
     let mut ends = ends.into_iter().peekable();
@@ -101,6 +102,7 @@ pub fn refine_times(
         *start = next;
         next += 1;
     }
+
     for ended in ends {
         let (_, end) = &mut refined[ended.place as usize];
         *end = next;

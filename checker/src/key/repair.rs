@@ -40,6 +40,7 @@ pub(super) fn repair<S: Spec>(
         if wrong_windows.is_empty() {
             return Ok(Some(order));
         }
+
         budget.spend(2 * order.len() as u64)?;
         let mut state = initial.clone();
         let mut replayed = 0;
@@ -50,10 +51,12 @@ pub(super) fn repair<S: Spec>(
             if !replay(&mut state, &order[replayed..start]) {
                 return Ok(None);
             }
+
             let before = state.clone();
             if !replay(&mut state, &order[start..end]) {
                 return Ok(None);
             }
+
             if end - start <= MOST_CALLS {
                 let window = &mut order[start..end];
                 rearrange(before, calls, successors, window, &state, budget)?;
@@ -145,18 +148,21 @@ fn rearrange<S: Spec>(
     let predecessors = predecessor_sets(window, &precedes);
     let count = window.len();
     budget.spend((count * count) as u64 / 16)?;
+
     let all = u128::MAX >> (MOST_CALLS - count);
     let mut visited: Table<(u128, S), ()> = Table::default();
     // For each depth: the state, the set of calls done, and the next call to try.
     let mut path = vec![(before, 0_u128, 0)];
     let mut chosen: Vec<usize> = Vec::new();
     let mut steps = 0;
+
     while let Some((state, done, next)) = path.last_mut() {
         if *done == all && state == after {
             let ordered: Vec<u32> = chosen.iter().map(|item| window[*item]).collect();
             window.copy_from_slice(&ordered);
             return Ok(());
         }
+
         let item = *next;
         if item >= count || steps > MOST_STEPS {
             path.pop();
@@ -164,11 +170,13 @@ fn rearrange<S: Spec>(
             continue;
         }
         *next += 1;
+
         let is_done = *done >> item & 1 == 1;
         let awaits_predecessor = predecessors[item] & !*done != 0;
         if is_done || awaits_predecessor {
             continue;
         }
+
         let done_after = *done | 1 << item;
         let mut state = state.clone();
         let cost = 1 + state.heap_bytes() / BYTES_A_STEP;
@@ -177,6 +185,7 @@ fn rearrange<S: Spec>(
         if !step(&mut state, &calls[window[item] as usize]) {
             continue;
         }
+
         let is_new = visited.insert((done_after, state.clone()), ()).is_none();
         if is_new {
             path.push((state, done_after, 0));

@@ -60,11 +60,13 @@ fn decide_keys(mut keys: Vec<Key>, clients: Vec<u64>) -> Report {
         0 | 1 => 1,
         _ => std::thread::available_parallelism().map_or(1, usize::from),
     };
+
     let progress = Progress::default();
     for multiple in ROUNDS {
         if keys.is_empty() || progress.has_failed() {
             break;
         }
+
         // A key delays no other if each has a core.
         let multiple = if keys.len() <= cores { UNLIMITED } else { multiple };
         let workers = cores.min(keys.len());

@@ -210,6 +210,7 @@ fn first_impossible(calls: &dyn DynCalls, illegal: &[u32]) -> Option<(u32, u64, 
     let mut budget = Budget::new(limits, &|| false);
     history.compute_effects(&mut budget).ok()?;
     history.compute_open_effects(&mut budget).ok()?;
+
     let (end, is_earliest) = earliest_horizon(history, None, &mut budget);
     let last: Vec<u32> = history
         .places()

@@ -56,6 +56,7 @@ impl<S: Spec> Key<S> {
                 }
             }
         }
+
         self.spent = steps - allowance.steps;
         Ok(impossible)
     }

@@ -56,6 +56,7 @@ pub(super) fn linearize_returned<S: Spec>(
         frontier.forget(bit);
         return Ok(true);
     }
+
     // `work` queues the configurations that lack the call, and `passed` collects those with it.
     scratch.work.restart(frontier);
     scratch.passed.restart(frontier);
@@ -66,10 +67,12 @@ pub(super) fn linearize_returned<S: Spec>(
         linearizer.scratch.masks.extend_from_slice(frontier.masks(place));
         linearizer.add_configuration(frontier.state(place).clone())?;
     }
+
     while linearizer.place < linearizer.scratch.work.len() {
         linearizer.expand()?;
         linearizer.place += 1;
     }
+
     frontier.replace(&mut scratch.passed);
     frontier.forget(bit);
     scratch.free_if_large();
@@ -145,14 +148,17 @@ impl<S: Spec> Linearizer<'_, S> {
         if has(done, bit) {
             return Ok(());
         }
+
         // The previous call of the process must come first. If it is hidden, it now counts as done.
         let Some(revealed) = resolve_previous(call.previous, done, hidden) else { return Ok(()) };
         if call.kind == CallKind::Pure && revealed.is_none() {
             return Ok(()); // `settle` linearized all pure calls that are possible
         }
+
         self.allowance.spend(1)?;
         let mut successors = std::mem::take(&mut self.scratch.successors);
         call.successors(state, &mut successors);
+
         // Calls of a process touch if the first ends at the time at which the second starts.
         let touches = call.followed || revealed.is_some();
         // The rule "nobody looks": a blind call goes before the returning one only if it is seen.
@@ -161,6 +167,7 @@ impl<S: Spec> Linearizer<'_, S> {
             if needs_observer && !self.open_calls.is_observed(state, &after, done, used) {
                 continue;
             }
+
             self.load_masks(before, revealed);
             let (done, rest) = self.scratch.masks.split_at_mut(self.words);
             if call.kind == CallKind::Blind {
@@ -182,18 +189,22 @@ impl<S: Spec> Linearizer<'_, S> {
         if has(used, unknown) || self.open_calls.has_unused_predecessor(unknown, done, used) {
             return Ok(());
         }
+
         let call = &self.open_calls.unknown[unknown as usize];
         // The previous call of the process must come first. If it is hidden, it now counts as done.
         let Some(revealed) = resolve_previous(call.previous, done, hidden) else { return Ok(()) };
+
         self.allowance.spend(1)?;
         let mut successors = std::mem::take(&mut self.scratch.successors);
         call.successors(state, &mut successors);
+
         // The rule "nobody looks": the call is used only if an open call can see its effect.
         let needs_observer = call.kind != CallKind::Other && revealed.is_none();
         for after in successors.drain(..) {
             if needs_observer && !self.open_calls.is_observed(state, &after, done, used) {
                 continue;
             }
+
             self.load_masks(before, revealed);
             let (answered, used) = self.scratch.masks.split_at_mut(2 * self.words);
             if call.kind == CallKind::Blind {

@@ -360,13 +360,15 @@ impl<S: Spec> Checker<S> {
     fn advance(&mut self, place: u32) {
         let Some(entry) = &mut self.entries[place as usize] else { return };
         let Some(key) = &mut entry.key else { return };
+
         let Limits { steps, bytes } = self.limits;
         let free_bytes = bytes.saturating_sub(self.bytes);
         let scratch = &mut self.scratch;
         let result = catch_unwind(AssertUnwindSafe(|| key.advance(scratch, steps, free_bytes)));
         let key_bytes = key.bytes();
         let total_bytes = self.bytes - entry.bytes + key_bytes;
-        // From the outside in: a panic, a spent limit, and the operation that is illegal.
+
+        // The outer error is a panic, the inner one a spent limit, and `Some` holds the illegal operation.
         let undecided_reason = match result {
             Ok(Ok(None)) if total_bytes <= bytes => {
                 self.bytes = total_bytes;
@@ -384,6 +386,7 @@ impl<S: Spec> Checker<S> {
             }
             Err(_) => Some("the spec panicked".to_owned()),
         };
+
         if let Some(reason) = undecided_reason {
             self.summary.undecided.push(Undecided { key: entry.name.clone(), reason });
         }

@@ -63,8 +63,11 @@ mod tests {
         for number in [5, 0, 9, 7, 6, u128::MAX, 8] {
             assert!(retired.insert(number));
         }
+
         assert!(!retired.insert(7));
+        // The ranges are 0, 5 to 9, and the greatest number.
         assert_eq!(retired.0.len(), 3, "{retired:?}");
+
         let inside = [0, 5, 6, 7, 8, 9, u128::MAX];
         assert!(inside.iter().all(|number| retired.contains(*number)));
         assert!([1, 4, 10, u128::MAX - 1].iter().all(|number| !retired.contains(*number)));

@@ -150,6 +150,7 @@ impl<S: SequentialSpec> Timeline<S> {
                 }
                 _ => {}
             }
+
             self.events.pop_front();
             if let CallEntry::Pending(call) = self.free_entry(id)
                 && !matches!(call.outcome, OutcomeSoFar::Failed)

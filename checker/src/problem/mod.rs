@@ -150,6 +150,7 @@ fn push_rows(
         if call.start > horizon {
             break;
         }
+
         let answered = call.end.is_some();
         let (needs, leaves) = match knowledge {
             Knowledge::Nothing => (Precondition::Unclear, Postcondition::Unclear),
@@ -159,6 +160,7 @@ fn push_rows(
         if !answered && leaves == Postcondition::Unchanged {
             continue;
         }
+
         rows.push(CallRow {
             call: place,
             needs,
@@ -252,6 +254,7 @@ impl Problem {
         // Keep the vectors of `unknown` for reuse.
         scratch.classes.append(&mut unknown);
         fields.clear();
+
         push_rows(&mut rows, history, subset, horizon, knowledge);
         let shaped = rows.iter().all(CallRow::is_shaped);
         let mut problem = Self {
@@ -267,6 +270,7 @@ impl Problem {
             classes: 0,
             scratch,
         };
+
         problem.scratch.deadlines.clear();
         if shaped {
             problem.merge_states();
@@ -277,9 +281,11 @@ impl Problem {
         if history.has_touching_calls() {
             problem.link_processes(history);
         }
+
         problem.order_events(history);
         problem.assign_slots();
         problem.assign_classes(history);
+
         if problem.rows.len() > MOST_ROWS_KEPT {
             problem.scratch = Scratch::default();
         }
@@ -303,6 +309,7 @@ impl Problem {
                 }
             }
         }
+
         let number = |state: StateId| match numbers[state as usize] {
             NONE => 0,
             number => number,
@@ -317,6 +324,7 @@ impl Problem {
                 row.leaves = Postcondition::Always(number(state));
             }
         }
+
         self.initial = number(0);
         self.states = count as usize;
     }
@@ -429,6 +437,7 @@ impl Problem {
                     let operation = history.operation_numbers()[row.call as usize];
                     *operations.entry((row.needs, row.leaves, operation)).or_insert(new_class)
                 };
+
                 if row.class == new_class {
                     let mut class = classes.pop().unwrap_or_default();
                     class.clear();
@@ -438,6 +447,7 @@ impl Problem {
                 self.unknown[row.class as usize].push(place as u32);
             }
         }
+
         self.assign_fields();
     }
 

@@ -87,10 +87,12 @@ mod tests {
             let needs: Vec<Precondition<StateId>> = needs.chain([Precondition::Nothing]).collect();
             let leaves: Vec<Postcondition<StateId>> =
                 each.map(Postcondition::Always).chain([Postcondition::Unchanged]).collect();
+
             for again in [false, true] {
                 let all =
                     needs.iter().flat_map(|need| leaves.iter().map(move |leave| (need, leave)));
                 for (next, (need, leave)) in (0..).zip(all) {
+                    // In the second pass every shape is known, so it keeps its number whatever is offered.
                     let offered = if again { u32::MAX - 1 } else { next };
                     assert_eq!(numbers.number(*need, *leave, offered), next, "{need:?} {leave:?}");
                 }

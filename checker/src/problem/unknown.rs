@@ -74,6 +74,7 @@ impl Problem {
                 state.writers += 1;
                 state.last_writer = place;
             }
+
             if !row.answered {
                 continue;
             }
@@ -114,6 +115,7 @@ impl Problem {
             if row.answered || uses[after as usize].helps {
                 return true;
             }
+
             // The call can now help only by overwriting a state that another call avoids.
             let Precondition::Exactly(before) = row.needs else {
                 return avoided.is_some_and(|last| start <= last);
@@ -121,6 +123,7 @@ impl Problem {
             let Some(last) = uses[before as usize].avoided.filter(|last| start <= *last) else {
                 return false;
             };
+
             // The deadline is after the return of the last call that this call may help.
             deadlines.push(last.saturating_add(1));
             row.answered = true;
@@ -138,18 +141,21 @@ impl Problem {
                 states_to_check.push(state);
             }
         }
+
         while let Some(state) = states_to_check.pop() {
             let StateUse { writers, last_writer, needed, .. } = uses[state as usize];
             let needs_its_only_writer = writers == 1 && needed != NEVER && state != self.initial;
             if !needs_its_only_writer {
                 continue;
             }
+
             let row = &mut self.rows[last_writer as usize];
             let is_known = row.answered && !row.inferred;
             let started = history.span(row.call).start <= needed;
             if is_known || !started || row.needs == Precondition::Exactly(state) {
                 continue;
             }
+
             row.answered = true;
             row.inferred = true;
             if let Precondition::Exactly(before) = row.needs {
@@ -186,6 +192,7 @@ impl Problem {
                 return;
             }
         }
+
         // The marks have not settled, so assume that every such call helps.
         for row in unknown_rows() {
             if let Precondition::Exactly(before) = row.needs {

@@ -70,20 +70,24 @@ pub(super) fn search(
     let operations = candidates.operations;
     let mut exclusions = Vec::<Exclusion>::new();
     'guess: while let Some(mut anomaly) = judge(operations, &sources, model, budget)? {
+        // Blame the guesses among the operations of the anomaly, the last one first.
         let is_guess =
             |index: &u32| sources[*index as usize] != NONE && candidates.is_ambiguous(*index);
         let mut others: BTreeSet<u32> =
             anomaly.operations.iter().copied().filter(is_guess).collect();
+
         // If the last guess has no candidate left, its exclusions together rule out an earlier one.
         while let Some(read) = others.pop_last() {
             let source = sources[read as usize];
             let is_too_old = is_too_old(&anomaly, read);
             budget.spend((exclusions.len() + anomaly.operations.len()) as u64)?;
+
             // The source of this read changes, so the exclusions that assumed it no longer hold.
             exclusions.retain(|exclusion| !exclusion.others.contains(&read));
             exclusions.push(Exclusion { read, source, is_too_old, others, anomaly });
             let read_exclusions: Vec<&Exclusion> =
                 exclusions.iter().filter(|exclusion| exclusion.read == read).collect();
+
             // Continue with the first candidate that is not excluded.
             for write in candidates.of(read) {
                 let Some(at) = read_exclusions
@@ -95,6 +99,7 @@ pub(super) fn search(
                 };
                 budget.spend(1 + at as u64)?;
             }
+
             // All candidates are excluded. Merge their anomalies, and blame the guesses in those.
             others =
                 read_exclusions.iter().flat_map(|exclusion| &exclusion.others).copied().collect();
@@ -110,6 +115,7 @@ pub(super) fn search(
             };
             anomaly = with_causes(combined, &[]);
         }
+
         return Ok(Some(anomaly));
     }
     Ok(None)

@@ -150,6 +150,7 @@ impl Successors {
     ) -> Result<Self, Halt> {
         let source = execution.at(read).source;
         let mut found = Self::default();
+
         // The other writes to the key, each with an access that stored or found its value.
         let mut versions: Vec<(u32, u32)> = Vec::new();
         for &place in accesses {
@@ -162,6 +163,7 @@ impl Successors {
                 versions.push((access.source, place));
             }
         }
+
         let end = versions.last().map_or(0, |(_, place)| place + 1);
         let later = source.saturating_add(1)..end;
         budget.spend((accesses.len() + later.len()) as u64)?;
@@ -169,6 +171,7 @@ impl Successors {
         for place in later {
             found.add_if_dependent(execution, source, place);
         }
+
         // A write is newer if an access to its value follows the source. Every write is newer than
         // the initial value.
         for (write, place) in versions {

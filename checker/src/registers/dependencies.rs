@@ -53,6 +53,7 @@ impl Dependencies {
         // chain is a session with one key, or the whole session if the model spans keys.
         let mut reads = vec![NONE; execution.sessions];
         let mut writes = Table::<(u32, u32), u32>::default();
+
         for (place, access) in execution.places() {
             let read = &mut reads[access.session as usize];
             let reads_a_write = access.source < UNWRITTEN;
@@ -60,6 +61,7 @@ impl Dependencies {
                 edges[read_vertex(place) as usize] = [write_vertex(access.source), *read];
                 *read = read_vertex(place);
             }
+
             if access.is_write {
                 let chain = (access.session, if spans_keys { 0 } else { access.key });
                 let previous_write = writes.insert(chain, write_vertex(place)).unwrap_or(NONE);
@@ -98,10 +100,12 @@ impl Dependencies {
             if last_search == self.search {
                 continue;
             }
+
             self.reached[vertex as usize] = (self.search, reached_from);
             if vertex == target {
                 return Ok(Some(self.steps_from(target)));
             }
+
             for earlier in self.of(vertex, target) {
                 // A 0-1 breadth-first search, in which steps within a session are free.
                 match link(earlier, vertex) {

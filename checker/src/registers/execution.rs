@@ -100,6 +100,7 @@ impl<'a> Execution<'a> {
         let mut places = vec![NONE; operations.len()];
         // The path from `root` back to the cause that is being placed.
         let mut stack: Vec<Step> = Vec::new();
+
         // The first read of an unknown write is the best guess of when the write took effect.
         for (root, _) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
             // A depth-first search places the causes of `root` first. `OPEN` and `NONE` both mean
@@ -112,6 +113,7 @@ impl<'a> Execution<'a> {
                 if source == UNWRITTEN {
                     return Some(Anomaly::of_read(AnomalyKind::Unwritten, to, None, Vec::new()));
                 }
+
                 let is_missing = |index: u32| index < UNWRITTEN && places[index as usize] >= OPEN;
                 let causes = [(previous, Link::Session), (source, Link::ReadFrom)];
                 let Some((from, link)) = causes.into_iter().find(|(from, _)| is_missing(*from))
@@ -123,10 +125,12 @@ impl<'a> Execution<'a> {
                     stack.pop();
                     continue;
                 };
+
                 stack.push(Step { from, to, link });
                 if places[from as usize] == OPEN {
                     return Some(Anomaly::of_cycles(vec![cycle(&stack)]));
                 }
+
                 // A proof needs `to` as the evidence that this operation happened.
                 if operations[from as usize].is_unknown {
                     self.witnesses[from as usize] = to;

@@ -47,6 +47,7 @@ pub(super) fn search(
     // Only the unambiguous reads have a source here.
     let certain = guess_only(candidates, &guess, &|_| false);
     let mut found = judge(candidates.operations, &certain, model, budget)?;
+
     let suits_walk = model.has_sessions() && guess.len() > SHORT;
     if found.is_none() && certain != guess && suits_walk {
         let first = oldest(candidates, &certain);
@@ -57,17 +58,20 @@ pub(super) fn search(
             sources: first.clone(),
             moves: Vec::new(),
         };
+
         // The strongest model implies the others, and shows a wrong guess in the smallest window.
         let repair_as_ordered =
             |budget: &mut Budget<'_>| new_walk(Model::OrderedSequential).repair_all(budget);
         if budget.at_most(LOG_STEPS * first.len() as u64, repair_as_ordered) == Ok(true) {
             return Ok(None);
         }
+
         let mut walk = new_walk(model);
         for attempt in 0..ATTEMPTS {
             if walk.repair_all(budget)? {
                 return Ok(None);
             }
+
             // The reads that stopped the walk may violate the model without the other guesses.
             // Each attempt halves the number of moves that makes a read a suspect.
             let is_suspect = |read: u32| walk.moves[read as usize] >= MAX_MOVES >> attempt;
@@ -79,6 +83,7 @@ pub(super) fn search(
         }
         guess = walk.sources;
     }
+
     // Without ambiguous reads, the first verdict is final.
     if found.is_some() || certain == guess {
         return Ok(found.map(|anomaly| with_causes(anomaly, &[&guess])));
@@ -130,12 +135,14 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
     // The acknowledged writes of each key, and the last write that each session has seen.
     let mut logs = Table::<u32, Vec<u32>>::default();
     let mut floors = Table::<u32, u32>::default();
+
     for (position, operation) in (0_u32..).zip(candidates.operations) {
         let source = &mut sources[position as usize];
         let next_certain = next_certain[position as usize];
         let log = logs.entry(operation.key).or_default();
         let floor = floors.entry(operation.session).or_default();
         let version = versions.entry((operation.session, operation.key)).or_insert(INITIAL);
+
         if operation.write.is_some() || operation.is_final {
             *floor = position;
         }
@@ -147,10 +154,12 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
                 *source = next_certain;
             }
         }
+
         let reads_a_write = *source < UNWRITTEN;
         if reads_a_write {
             *floor = (*floor).max(*source);
         }
+
         let is_write = operation.write.is_some();
         *version = if is_write { position } else { *source };
         if is_write && !operation.is_unknown {
@@ -175,6 +184,7 @@ fn oldest_current(
     let at = |index: u32| &candidates.operations[index as usize];
     let mut seen = log[..log.partition_point(|write| *write <= floor)].iter().copied();
     let last_seen_write = seen.rfind(|write| *write == floor || at(*write).end < at(floor).start);
+
     // A write of unknown outcome probably took effect within the next two writes.
     let end = |write: u32| {
         if !at(write).is_unknown {
@@ -186,12 +196,14 @@ fn oldest_current(
     let is_current = |source: &u32| {
         last_seen_write.is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
     };
+
     let may_be_unchanged = fits(candidates, read, version) && is_current(&version);
     let unchanged = may_be_unchanged.then_some(version);
     let likely_sources = || {
         let (early, late) = candidates.around(read, floor + 1);
         unchanged.into_iter().chain(early.take(CONCURRENT_WRITES).filter(is_current)).chain(late)
     };
+
     // A write that a fault delays usually takes effect just before it ends.
     let has_ended = |source: &u32| *source == INITIAL || end(*source) <= at(read).end;
     likely_sources().find(has_ended).or_else(|| likely_sources().max())
@@ -387,6 +399,7 @@ impl Walk<'_> {
         let candidates = self.candidates;
         let source = self.sources[read as usize];
         let stays_stale = role == ReadRole::Stale && self.moves[read as usize] > 16;
+
         match random.below(4) {
             0 => Some(self.first[read as usize]),
             1 => {

@@ -31,9 +31,11 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
             INITIAL => None,
             write => Some(write),
         };
+
         if let Some(step) = source.and_then(|source| execution.precedence(read, source)) {
             return Some(Anomaly::of_read(AnomalyKind::Premature, read, source, vec![step]));
         }
+
         let possible_overwrites = [
             index.latest_ended_before(access.key, access.start),
             index.own_write_before[read as usize],

@@ -41,6 +41,7 @@ fn decide(
     {
         return Ok(Some(lost));
     }
+
     // Most stores order their writes in real time, and that leaves the search few choices. Such an
     // order settles all models of sessions, however stale the reads are.
     let steps = QUICK_STEPS * execution.accesses.len() as u64;
@@ -48,6 +49,7 @@ fn decide(
         budget.at_most(steps, |budget| sequential::check(execution, in_real_time, budget))
             == Ok(None)
     };
+
     match model {
         Model::ReadAfterWrite => Ok(regular::check(execution)),
         Model::Eventual => Ok(convergence::check(execution)),

@@ -68,22 +68,26 @@ pub(super) fn check(
     let mut furthest = 0;
     // The number of cycles since the search last placed more reads than ever before.
     let mut stalls = 0;
+
     while let Some(root) = search.next_read().or_else(|| search.next_access()) {
         let Some(cycle) = search.append(root, budget)? else { continue };
         stalls = if search.reads_done > furthest { 1 } else { stalls + 1 };
         furthest = furthest.max(search.reads_done);
+
         // The order of two writes that a step assumes, if any.
         let assumed_order = |step: &Step| match step.link {
             Link::Assumed => Some((step.from, step.to)),
             Link::AssumedOverwrite => Some((execution.at(step.from).source, step.to)),
             _ => None,
         };
+
         // The last new guess is reversed first. The likeliest mistake is the step furthest back in time.
         let mut steps = cycle.clone();
         sort::by_key(&mut steps, |step| {
             execution.at(step.from).start.saturating_sub(execution.at(step.to).start)
         });
         let guesses: Vec<(u32, u32)> = steps.iter().filter_map(assumed_order).collect();
+
         match search.orders.reverse_one(cycle, &guesses, stalls, budget)? {
             Some(postponed) => search.take_back(postponed),
             None => return Ok(Some(Anomaly::of_cycles(search.orders.proof()))),
@@ -111,6 +115,7 @@ impl<'a> Search<'a> {
         let count = execution.accesses.len();
         let mut by_end: Vec<u32> = (0..count as u32).collect();
         sort::by_key(&mut by_end, |place| execution.at(*place).end);
+
         let mut registers = vec![Register { write: INITIAL, reader: NONE }; execution.keys];
         let mut first_reader = vec![NONE; count];
         let mut next_reader = vec![NONE; count];
@@ -125,6 +130,7 @@ impl<'a> Search<'a> {
             };
             next_reader[*place as usize] = std::mem::replace(list_head, *place);
         }
+
         Self {
             execution,
             is_ordered,
@@ -175,6 +181,7 @@ impl<'a> Search<'a> {
                 self.push_to_order(to);
                 continue;
             };
+
             self.waits.push(Step { from, to, link });
             // For an overwrite, `from` reads the current value of the key that `to` writes.
             let current = self.execution.at(from).source;
@@ -184,6 +191,7 @@ impl<'a> Search<'a> {
                 self.take_back(current);
                 break;
             }
+
             if self.positions[from as usize] == WAITING {
                 return Ok(Some(cycle(&self.waits)));
             }

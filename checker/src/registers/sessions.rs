@@ -78,11 +78,13 @@ pub(super) fn check(
         floor: 0,
         stack: Vec::new(),
     };
+
     for session in sessions {
         let read_only_current_values = session.oldest_relevant_write == NONE;
         if read_only_current_values {
             continue;
         }
+
         // The first event of this session, and the oldest vertex that it needs to mark.
         checker.began = checker.events.len() as u32;
         checker.floor = write_vertex(session.oldest_relevant_write);
@@ -188,6 +190,7 @@ impl Checker<'_> {
         if root != INITIAL {
             self.stack.push(write_vertex(root));
         }
+
         let mut steps = 1;
         while let Some(vertex) = self.stack.pop() {
             let place = access_of(vertex);
@@ -204,12 +207,14 @@ impl Checker<'_> {
                     view.confirmed = None;
                 }
             }
+
             if is_new {
                 self.seen[vertex as usize] = event;
                 self.stack.extend(self.dependencies.of(vertex, self.floor));
                 steps += 1;
             }
         }
+
         budget.spend(steps)?;
         Ok(event)
     }
@@ -269,6 +274,7 @@ impl Checker<'_> {
         let source = self.execution.at(read).source;
         let view = *self.view(read);
         self.view(read).confirmed = Some(source);
+
         // `newer` is the replacing write, with the event at which the session saw it.
         let (mut path, newer) = if source == INITIAL {
             (Vec::new(), view.dependency)
@@ -291,6 +297,7 @@ impl Checker<'_> {
             let newer = path.last().and_then(|step| Some((step.to, self.first_seen(step.to)?)));
             (path, newer)
         };
+
         let Some((newer, event)) = newer else { return Ok(None) };
         path.extend(self.sight(newer, event, read, budget)?);
         Ok(Some(Anomaly::of_read(AnomalyKind::Stale, read, Some(newer), path)))

@@ -44,6 +44,7 @@ pub(super) fn simplest(
     if best.kind != AnomalyKind::NoOrder {
         return best;
     }
+
     // A copy of the history in which no read is marked as final.
     let mut rest = Vec::from_iter(candidates.operations.iter().map(unmarked));
     let mut last_proof = best.operations.clone();
@@ -52,6 +53,7 @@ pub(super) fn simplest(
             let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget) else { break };
             let next = shrink(next, candidates, model, budget);
             last_proof.clone_from(&next.operations);
+
             // An ignored read can still order other operations, but the proof would lack its source.
             let is_judged = |index: &u32| {
                 rest[*index as usize].read == candidates.operations[*index as usize].read
@@ -91,6 +93,7 @@ fn shrink(
     if anomaly.operations.iter().any(|index| candidates.is_ambiguous(*index)) {
         return anomaly;
     }
+
     let sources = candidates.latest();
     for removed in anomaly.operations.clone().into_iter().rev() {
         let mut kept = anomaly.operations.clone();
@@ -99,6 +102,7 @@ fn shrink(
         if kept.iter().any(|index| sources[*index as usize] == removed) {
             continue;
         }
+
         let part = Vec::from_iter(
             kept.iter().map(|index| unmarked(&candidates.operations[*index as usize])),
         );

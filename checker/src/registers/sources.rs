@@ -64,6 +64,7 @@ impl<'a> Candidates<'a> {
         let writes = sorted_uses(operations, |operation| operation.write);
         let reads = sorted_uses(operations, |operation| operation.read);
         let key_and_value = |used: &ValueUse| (used.key, used.value);
+
         let mut ranges = vec![0..0; operations.len()];
         let mut first = 0;
         for reads in reads.chunk_by(|a, b| key_and_value(a) == key_and_value(b)) {
@@ -72,12 +73,14 @@ impl<'a> Candidates<'a> {
                 writes[first..].iter().take_while(|write| key_and_value(write) < wanted).count();
             let count =
                 writes[first..].iter().take_while(|write| key_and_value(write) == wanted).count();
+
             let writes_of_value = &writes[first..first + count];
             for read in reads {
                 let end = first + candidate_count(read, writes_of_value, operations);
                 ranges[read.operation as usize] = first as u32..end as u32;
             }
         }
+
         let writes = writes.into_iter().map(|write| write.operation).collect();
         let mut candidates = Self { operations, writes, ranges };
         if operations.iter().any(|operation| operation.refused.is_some()) {
@@ -93,9 +96,11 @@ impl<'a> Candidates<'a> {
         let offset = self.writes.len();
         let key_and_start =
             |write: &u32| (operations[*write as usize].key, operations[*write as usize].start);
+
         // These ranges point into a second copy of the writes, sorted by key and start.
         self.writes.extend_from_within(..);
         self.writes[offset..].sort_unstable_by_key(|write| (key_and_start(write), *write));
+
         for (read, refusal) in
             operations.iter().enumerate().filter(|(_, operation)| operation.refused.is_some())
         {
@@ -107,6 +112,7 @@ impl<'a> Candidates<'a> {
                     writes.partition_point(|write| key_and_start(write) <= (refusal.key, time));
                 (offset + first) as u32..(offset + end) as u32
             };
+
             self.ranges[read] = writes_begun_by(refusal.end);
             let has_candidate = self.of(read as u32).next().is_some();
             if !has_candidate {
@@ -187,16 +193,19 @@ impl<'a> Candidates<'a> {
             writer if writer.is_unknown && writer.read.is_some() => writer.start,
             writer => writer.end,
         };
+
         let mut starts_range = vec![false; self.writes.len() + 1];
         for range in &self.ranges {
             starts_range[range.start as usize] = true;
         }
+
         let mut running: Vec<FreshestWrite> = Vec::with_capacity(self.writes.len());
         for (&write, starts_range) in self.writes.iter().zip(starts_range) {
             let so_far = match running.last() {
                 Some(&previous) if !starts_range => previous,
                 _ => FreshestWrite { write, with_other_value: None },
             };
+
             let freshest = std::cmp::max_by_key(so_far.write, write, end);
             let has_other_value = |other: &u32| at(*other).write != at(freshest).write;
             let contenders = so_far.with_other_value.into_iter().chain([so_far.write, write]);

@@ -73,12 +73,15 @@ impl WriteOrders {
         self.bytes +=
             CYCLE_BYTES + STEP_BYTES * steps.len() as u64 + GUESS_BYTES * guesses.len() as u64;
         budget.hold(self.bytes)?;
+
         guesses.sort_unstable();
         guesses.dedup();
         let cycle = Some(self.cycles.len() as u32);
         self.cycles.push(Cycle { steps: steps.into(), pairs });
+
         let Some(wrong) = self.take_suspect(&mut guesses, stalls) else { return Ok(None) };
         self.retract(wrong);
+
         // The reversed order is a deduction from the remaining guesses.
         let reversed = self.pairs.len() as u32;
         guesses.iter().for_each(|guess| self.pairs[*guess as usize].related.push(reversed));

@@ -158,6 +158,7 @@ mod tests {
         // Two counts of one bit each.
         let fields = [0, 1].map(|shift| BitField { word: 0, shift, mask: 1 });
         let mut memo = Memo::default().renew(1, 3, Some(&fields));
+
         assert!(memo.add(5, 1, &[0b1, 0b10, 0b01]).0);
         assert!(!memo.add(5, 1, &[0b1, 0b10, 0b01]).0, "the same");
         assert!(!memo.add(5, 1, &[0b1, 0b00, 0b11]).0, "absorbs less, used more");
@@ -166,6 +167,7 @@ mod tests {
         assert!(memo.add(5, 2, &[0b1, 0b10, 0b01]).0, "another state");
         assert!(memo.add(6, 1, &[0b1, 0b10, 0b01]).0, "another moment");
         assert!(memo.add(5, 1, &[0b0, 0b10, 0b01]).0, "another set");
+
         assert_eq!(memo.len(), 6);
     }
 
@@ -174,10 +176,13 @@ mod tests {
         let mut memo = Memo::default().renew(2, 4, Some(&[]));
         for round in [true, false] {
             for word in 0..5_000 {
+                // Each configuration is new in the first round, and known in the second.
                 assert_eq!(memo.add(1, 1, &[word, word / 7, 0, 0]).0, round);
             }
         }
+
         assert!(memo.bytes() >= 5_000 * 40);
+
         let mut memo = memo.renew(1, 2, Some(&[]));
         assert_eq!(memo.len(), 0);
         assert!(memo.add(1, 1, &[1, 0]).0, "a renewed one knows nothing");

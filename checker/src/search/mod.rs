@@ -130,6 +130,7 @@ pub(crate) fn search(
         Ok(false) => SearchOutcome::Illegal,
         Err(halt) => SearchOutcome::Halted(halt),
     };
+
     // Calls of unknown outcome do not count as answered, even if they have a return.
     let answered_call = |event: &Event| match *event {
         Event::Return(place) => {
@@ -138,11 +139,13 @@ pub(crate) fn search(
         }
         Event::Invoke(_) => None,
     };
+
     let (passed, remaining) = problem.events.split_at(search.farthest);
     let returns = passed.iter().filter_map(answered_call).count();
     let blocked = matches!(remaining.first(), Some(Event::Return(_)));
     let stuck = if blocked { remaining.iter().find_map(answered_call) } else { None };
     let progress = Progress { explored: search.memo.len() as u64, returns, stuck };
+
     history.search_buffers.set(search.into_buffers());
     (found, progress)
 }
@@ -225,6 +228,7 @@ impl<'a> Search<'a> {
         let width = 2 * slot_words + problem.unknown_words;
         let states = if problem.shaped { problem.states } else { 0 };
         let fields = rules.dominance.then_some(&problem.fields[..]);
+
         Self {
             problem,
             rules,
@@ -340,9 +344,11 @@ impl<'a> Search<'a> {
                     self.slots.free(bit);
                 }
             }
+
             self.moment += 1;
             budget.spend(1)?;
         }
+
         self.farthest = self.farthest.max(self.moment);
         Ok(self.moment == self.problem.events.len())
     }

@@ -32,6 +32,7 @@ impl Search<'_> {
         if !self.problem.shaped {
             return self.list_unshaped(blocked);
         }
+
         let open_needs = self.collect_needs();
         self.list_blocked(blocked);
         let first_other_move = self.moves.len();
@@ -42,10 +43,12 @@ impl Search<'_> {
                 self.list_unsettled(place);
             }
         }
+
         // Calls that lead to the state that the blocked call needs come first.
         if let Precondition::Exactly(needed) = self.row(blocked).needs {
             self.moves[first_other_move..].sort_by_key(|chosen| chosen.state != needed);
         }
+
         for number in 0..self.unused.len() {
             self.list_unknown(self.unused[number], open_needs);
         }
@@ -73,6 +76,7 @@ impl Search<'_> {
         let stamp = self.stamp;
         let mut avoid_present = false;
         self.unused.clear();
+
         for number in 0..self.candidates.len() {
             let place = self.candidates[number];
             let row = self.row(place);
@@ -81,6 +85,7 @@ impl Search<'_> {
                 Precondition::AnythingBut(state) => avoid_present |= state == self.state,
                 Precondition::Nothing | Precondition::Unclear => {}
             }
+
             if row.optional {
                 if self.may_follow(place) {
                     self.unused.push(place);
@@ -94,6 +99,7 @@ impl Search<'_> {
                 }
             }
         }
+
         for class in 0..self.problem.unknown.len() {
             if let Some(place) = self.first_unused(class) {
                 self.unused.push(place);

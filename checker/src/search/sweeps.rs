@@ -253,12 +253,14 @@ impl Search<'_> {
                 self.sweeps.reset_size();
                 break;
             }
+
             // The sweep got no farther. If it began at the first moment, sweeping ends. Otherwise
             // the next sweep starts earlier (`length`) and takes more configurations (`width`).
             self.sweeps.is_exhausted = self.sweeps.length > self.farthest;
             self.sweeps.length *= 2;
             self.sweeps.width += self.sweeps.width / 2;
         }
+
         if let Some((deferred, tried)) = self.sweeps.take_deepest() {
             self.visit(deferred, tried, budget)?;
         }
@@ -320,6 +322,7 @@ impl Search<'_> {
         let node = deferred.node;
         let moment = deferred.moment as usize;
         budget.spend(self.moment.abs_diff(moment) as u64 + self.copy_steps())?;
+
         // `state_uses` counts only calls that are not linearized. Add back the linearized calls of
         // the old configuration, and subtract those of the restored one afterwards.
         self.count_done(u32::wrapping_add);
@@ -327,10 +330,12 @@ impl Search<'_> {
         self.state = self.memo.state(node);
         self.masks.copy_from_slice(self.memo.row(node));
         self.count_done(u32::wrapping_sub);
+
         self.path.clear();
         self.frames.clear();
         self.saved.clear();
         self.moves.clear();
+
         self.list_moves();
         budget.spend(self.moves.len() as u64 + self.transitions.take_uncharged_steps())?;
         self.push_frame(node, 0);
@@ -375,6 +380,7 @@ impl Search<'_> {
                 self.state_uses.count(self.row(place), u32::wrapping_add, 1);
             }
         }
+
         while self.moment < moment {
             match self.problem.events[self.moment] {
                 Event::Invoke(place) => {

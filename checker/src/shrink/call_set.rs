@@ -140,15 +140,18 @@ mod tests {
             assert!(kept.is_empty() && kept.members().is_empty());
             (0..items).for_each(|item| kept.add(item));
             assert_eq!(kept, CallSet::all(items));
+
             (0..items).filter(|item| item % 3 != 0).for_each(|item| kept.remove(item));
             let left: Vec<usize> = (0..items).step_by(3).collect();
             assert_eq!((kept.members(), kept.len()), (left.clone(), left.len()));
+
             for item in 0..items {
                 let odd = left.iter().rfind(|other| **other < item && *other % 2 == 1);
                 assert_eq!(kept.last_before(item, |other| other % 2 == 1), odd.copied());
                 let next = left.iter().find(|other| **other >= item);
                 assert_eq!(kept.first_from(item), next.copied());
             }
+
             let mut other = CallSet::all(200);
             other.copy_from(&kept);
             assert_eq!(other, kept);

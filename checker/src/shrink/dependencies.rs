@@ -111,17 +111,20 @@ impl CallDependencies {
         for &item in items {
             kept.add(item);
         }
+
         while let Some(place) = pending.pop() {
             budget.spend(1 + self.items.len() as u64 / 8)?;
             let item = &self.items[place];
             if item.depends_on_nothing() {
                 continue;
             }
+
             let shield = if self.uses_shields(item) { self.latest_shield(place, kept) } else { 0 };
             let needs_call_before_window = item.before.is_some_and(|end| end >= shield);
             if needs_call_before_window {
                 return Ok(false);
             }
+
             for &other in self.possible_dependencies(item).into_iter().flatten() {
                 let shielded = self.items[other].end.is_some_and(|end| end < shield);
                 if other != place && !shielded && !kept.contains(other) {
@@ -179,12 +182,14 @@ impl CallDependencies {
         let mut latest_shield_start = 0;
         let mut ended_mutators = 0;
         let mut next = 0;
+
         while let Some(place) = kept.first_from(next) {
             next = place + 1;
             let item = &self.items[place];
             if item.depends_on_nothing() {
                 continue;
             }
+
             let uses_shields = self.uses_shields(item);
             // Calls are sorted by start and mutators by end, so one cursor serves all calls.
             while uses_shields
@@ -196,6 +201,7 @@ impl CallDependencies {
                 }
                 ended_mutators += 1;
             }
+
             let shield_start = if uses_shields { latest_shield_start } else { 0 };
             // The call must go if it depends on a missing call from which it is not shielded.
             let latest_missing_end = left_out.latest_for(item).max(item.before);
@@ -288,6 +294,7 @@ fn group_by_resulting_state(items: &[CallSummary], states: usize) -> (Vec<usize>
         Postcondition::Unclear => Some(0),
         Postcondition::Always(state) => Some(state as usize + 1),
     };
+
     let group_count = states + 1;
     let mut group_starts = vec![0_usize; group_count + 1];
     for group in items.iter().filter_map(group_of) {
@@ -296,6 +303,7 @@ fn group_by_resulting_state(items: &[CallSummary], states: usize) -> (Vec<usize>
     for group in 1..group_starts.len() {
         group_starts[group] += group_starts[group - 1];
     }
+
     let mut next_free = group_starts.clone();
     let mut sorted = vec![0; group_starts[group_count]];
     for (place, item) in items.iter().enumerate() {
@@ -304,6 +312,7 @@ fn group_by_resulting_state(items: &[CallSummary], states: usize) -> (Vec<usize>
             next_free[group] += 1;
         }
     }
+
     // Without the start of the unclear group, the offsets are indexed by state.
     group_starts.remove(0);
     (sorted, group_starts)

@@ -149,12 +149,14 @@ pub(crate) fn shrink(
     {
         return counterexample;
     }
+
     // `earliest` says whether the history before the horizon is known to be legal.
     let (conflicting, (horizon, earliest)) = match start {
         Start::Searched(stuck) => (Vec::new(), earliest_horizon(history, stuck, &mut budget)),
         Start::Whole => (Vec::new(), (u64::MAX, false)),
         Start::Conflict { conflicting, horizon, earliest } => (conflicting, (horizon, earliest)),
     };
+
     let mut shrinker = Shrinker::new(history, CallDependencies::new(history, horizon), &mut budget);
     let begun = if conflicting.is_empty() {
         shrinker.begin_at_end().map(|_| ())
@@ -186,6 +188,7 @@ pub(crate) fn guess_counterexample(
     budget.spend(2 * history.calls.len() as u64).ok()?;
     let mut horizons = distinct_ends(history, blocked_at);
     horizons.truncate(MOST_ENDS);
+
     // All windows leave out mostly the same earlier calls, so these are summarised once.
     let earlier_calls = EarlierCalls::before(history, blocked_at, LONGEST_END);
     let mut window_length = SHORTEST_END;
@@ -199,6 +202,7 @@ pub(crate) fn guess_counterexample(
                 let is_legal = |found| matches!(found, SearchOutcome::Legal(_));
                 let is_earliest = place == 0
                     || is_legal(search_up_to(history, horizons[place - 1], shrinker.budget));
+
                 // The violation is certain, so shrinking gets a budget of its own.
                 let limits = limits(shrinker.budget.spent(), options);
                 let budget = &mut Budget::new(limits, options.stop);
@@ -206,6 +210,7 @@ pub(crate) fn guess_counterexample(
                 return Some(shrinker.finish(Ok(()), is_earliest));
             }
         }
+
         if window_length >= LONGEST_END.min(history.calls.len()) {
             return None;
         }
@@ -414,17 +419,20 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         if !self.last.is_empty() && !self.last.iter().any(|call| kept.contains(*call)) {
             return Ok(false);
         }
+
         let (known, compared) = self.cache.is_illegal(kept);
         self.budget.spend(1 + compared / WORDS_A_STEP)?;
         if let Some(known) = known {
             return Ok(known);
         }
+
         self.places.clear();
         self.places.extend(self.dependencies.places(kept));
         let problem = Problem::new(self.history, &self.places, self.dependencies.horizon());
         self.budget.spend(self.places.len() as u64 + 8)?;
         let (found, _) = search(self.history, &problem, Rules::ALL, self.budget);
         problem.recycle(self.history);
+
         let illegal = match found {
             SearchOutcome::Halted(halt) => return Err(halt),
             SearchOutcome::Illegal => true,

@@ -73,7 +73,9 @@ mod tests {
         let set = |members: &[usize]| set(8, members);
         let mut cache = ResultCache::default();
         let says = |cache: &ResultCache, members: &[usize]| cache.is_illegal(&set(members)).0;
+
         assert_eq!(says(&cache, &[1]), None);
+
         cache.record(&set(&[1, 2, 3]), false);
         cache.record(&set(&[1, 4, 5, 6]), true);
         assert_eq!(says(&cache, &[1, 2, 3]), Some(false));
@@ -81,7 +83,9 @@ mod tests {
         assert_eq!(says(&cache, &[1, 2, 3, 4]), None);
         assert_eq!(says(&cache, &[1, 4, 5]), None);
         assert_eq!(says(&cache, &[1, 2, 4, 5, 6]), Some(true));
+
         cache.record(&set(&[4, 5]), true);
+        // The larger illegal set is dropped, because it contains the new one.
         assert_eq!(cache.illegal.len(), 1, "that has the smaller one in it");
         assert_eq!(says(&cache, &[4, 5, 7]), Some(true));
     }
@@ -93,8 +97,10 @@ mod tests {
         for item in 0..6 {
             cache.record(&set(items, &[item]), false);
         }
+
         let says: Vec<_> = (0..6).map(|item| cache.is_illegal(&set(items, &[item])).0).collect();
         assert_eq!(says, [None, None, Some(false), Some(false), Some(false), Some(false)]);
+
         let large = 64 * (MOST_WORDS + 1);
         let mut cache = ResultCache::default();
         cache.record(&set(large, &[1]), false);

@@ -15,6 +15,7 @@ fn the_longest_end_is_tried_as_a_whole() {
         let start = 10 * calls.len() as u64;
         calls.push(call(start, start + 5, op, ret));
     };
+
     for _ in 0..150 {
         push(Op::Write(1), Ret::Done);
         push(Op::Read, Ret::Value(Some(1)));
@@ -25,11 +26,14 @@ fn the_longest_end_is_tried_as_a_whole() {
         push(Op::Read, Ret::Value(Some(8)));
     }
     push(Op::Read, Ret::Value(Some(7)));
+
     let last = calls.len() as u32 - 1;
     assert!(last > 512, "or it would be no window");
+
     let key_history = key_history(&EMPTY, &calls);
     let budget = &mut Budget::new(Limits::default(), &|| false);
     let counterexample = shrink_end(&key_history, last, budget).expect("a window has it");
+
     assert_eq!(
         counterexample.calls,
         [301, last],

@@ -197,6 +197,7 @@ impl<T: Value + Ord> Spec for Transactions<T> {
         let Some(key) = calls.first().and_then(|call| call.op.first()).map(Micro::key) else {
             return Ok(Finding::Declined("a transaction is empty"));
         };
+
         budget.hold(list::BYTES_PER_CALL * calls.len() as u64)?;
         let mut appends = Vec::new();
         let mut reads = Vec::new();
@@ -210,6 +211,7 @@ impl<T: Value + Ord> Spec for Transactions<T> {
             if micro.key() != key {
                 return Ok(Finding::Declined("the transactions access more than one key"));
             }
+
             let span = Span::new(place, call);
             let ret = call.answer.as_ref().map(|answer| answer.ret.as_slice());
             match (micro, ret) {
@@ -220,6 +222,7 @@ impl<T: Value + Ord> Spec for Transactions<T> {
                 _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             }
         }
+
         list(self.list(key), appends, reads, budget)
     }
 }

@@ -131,6 +131,7 @@ impl Spec for Lock {
         if self.holder.is_some() {
             return Ok(Finding::Declined("the lock is held in the initial state"));
         }
+
         budget.hold(BYTES_PER_CALL * calls.len() as u64)?;
         let mut owner_calls = Vec::with_capacity(calls.len());
         for (place, call) in calls.iter().enumerate() {
@@ -146,6 +147,7 @@ impl Spec for Lock {
             };
             owner_calls.push(OwnerCall { owner, action, span: Span::new(place, call) });
         }
+
         lock(self.token, owner_calls, budget)
     }
 }

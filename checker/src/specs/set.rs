@@ -119,6 +119,7 @@ impl<T: Value + Ord> Spec for Set<T> {
                 _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             }
         }
+
         match set(&self.0, adds, reads, budget)? {
             Finding::Declined(_) => set::mixed(self, calls, budget),
             found => Ok(found),

@@ -118,6 +118,7 @@ fn all_histories_of_three_operations_of_two_processes() {
         count += 1;
         illegal += u64::from(!legal);
     });
+
     println!("{count} histories of 3 operations of 2 processes, {illegal} illegal: all agree");
     assert!(count > 100_000 && illegal > 10_000);
 }
@@ -191,6 +192,7 @@ pub(super) fn replay<S: crate::Spec<Op = Op<u8>, Ret = Ret<u8>> + From<Plain>>(
             None => drop(state.invoke(&call.op)),
         }
     }
+
     for (a, before) in calls.iter().enumerate() {
         let place = place_of.get(&(a as u32));
         assert!(place.is_some() || before.answer.is_none(), "{a} is missing in {order:?}");
@@ -229,12 +231,14 @@ fn shapes_change_no_verdict_on_larger_histories() {
             wrong_percent: [0, 4][(seed / 3 % 2) as usize],
             tie_percent: [0, 30][(seed / 6 % 2) as usize],
         };
+
         let calls = history(family, draw);
         let legal = search_says(&calls);
         assert_eq!(search_says(&without_shapes(&calls)), legal, "seed {seed}: {calls:#?}");
         assert!(legal || family.wrong_percent > 0, "seed {seed} is legal by construction");
         illegal += u64::from(!legal);
     }
+
     println!(
         "{rounds} random histories of up to 50 operations, {illegal} illegal: shapes change nothing"
     );
@@ -250,8 +254,10 @@ fn hundreds_of_calls_open_at_once() {
         let value = (n * 7 % 200) as u8;
         super::call(1_000 + 2 * n, 1_001 + 2 * n, Op::Read, Ret::Value(Some(value)))
     });
+
     let mut calls: Vec<Call<Plain>> = writes.chain(reads).collect();
     assert!(is_valid(&EMPTY, &calls));
+
     // A value is read again after other values were read.
     calls.push(super::call(3_000, 3_001, Op::Read, Ret::Value(Some(7))));
     assert!(!is_valid(&EMPTY, &calls));
@@ -279,6 +285,7 @@ fn a_mismatch_may_need_a_write_that_nobody_read() {
         super::call(4, 5, Op::Cas(Some(1), 9), Ret::Mismatch),
     ];
     assert!(is_valid(&EMPTY, &trap));
+
     let without: Vec<Call<Plain>> = [trap[0].clone(), trap[2].clone()].into();
     assert!(!is_valid(&EMPTY, &without));
 }

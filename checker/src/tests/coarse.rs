@@ -46,6 +46,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
     // Rounding makes many timings equal. For the same operations, each is checked only once.
     let mut items = Vec::new();
     let mut checked = HashMap::new();
+
     every::<S>(menu, size, |calls| {
         let item = |call: &Call<S>| (call.op.clone(), call.answer.clone().map(|answer| answer.ret));
         let present: Vec<Item<S>> = calls.iter().map(item).collect();
@@ -53,6 +54,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             items = present;
             checked.clear();
         }
+
         for tick in [2, 3, 8] {
             let mut calls = calls.to_vec();
             round(&mut calls, tick);
@@ -60,6 +62,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             if !has_touching_calls(&calls) {
                 continue;
             }
+
             let times =
                 |call: &Call<S>| (call.start, call.answer.as_ref().map(|answer| answer.end));
             let timing: Vec<(u64, Option<u64>)> = calls.iter().map(times).collect();
@@ -73,6 +76,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             *if expected { &mut legal } else { &mut illegal } += 1;
         }
     });
+
     println!("{size} operations with calls that touch: {legal} legal, {illegal} illegal");
     assert!(legal > 1_000 && illegal > 1_000);
 }
@@ -134,6 +138,7 @@ fn legal_until_answers_are_exchanged<S: Spec>(
         .collect();
     let chosen = with_value[with_value.len() / 3];
     let other = with_value[2 * with_value.len() / 3];
+
     let mut wrong = calls.to_vec();
     let ret = |place: usize| calls[place].answer.as_ref().map(|answer| answer.ret.clone());
     for (place, from) in [(chosen, other), (other, chosen)] {
@@ -141,12 +146,14 @@ fn legal_until_answers_are_exchanged<S: Spec>(
             answer.ret = ret;
         }
     }
+
     for tick in [1, LENGTH / 10, LENGTH, 20 * LENGTH] {
         let mut calls = calls.to_vec();
         round(&mut calls, tick);
         assert_eq!(has_touching_calls(&calls), tick > 1);
         let judgement = judge(initial, &calls);
         assert_eq!(judgement.ruling, Verdict::Valid, "tick {tick}: {judgement:?}");
+
         let mut wrong = wrong.clone();
         round(&mut wrong, tick);
         let judgement = judge(initial, &wrong);
@@ -221,6 +228,7 @@ fn coordinates_may_reach_the_end_of_all_numbers() {
         *start += u64::MAX - last;
         answer.iter_mut().for_each(|Answer { end, .. }| *end += u64::MAX - last);
     }
+
     let judgement = judge(&Queue(VecDeque::new()), &calls);
     assert_eq!((judgement.ruling, judgement.algorithms["queue"]), (Verdict::Valid, 1));
 }

@@ -61,6 +61,7 @@ pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {
     let mut time = 0;
     let mut index = 0;
     let mut fresh = family.clients;
+
     loop {
         time += u64::from(!draw.percent(family.tie_percent));
         let client = draw.below(family.clients) as usize;
@@ -78,6 +79,7 @@ pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {
             index += 1;
             continue;
         };
+
         let Some(ret) = answer else {
             clients[client].2 = Some(state.invoke(&calls[open].op));
             if draw.percent(family.unknown_percent) {
@@ -88,6 +90,7 @@ pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {
             }
             continue;
         };
+
         let ret = if draw.percent(family.wrong_percent) {
             wrong(&calls[open].op, family, draw)
         } else {

@@ -55,6 +55,7 @@ fn timings(size: usize) -> Vec<Vec<(u64, u64)>> {
 
 #[test]
 fn timings_are_all_there() {
+    // There are (2n - 1)!! ways to pair 2n moments into the starts and ends of n calls.
     assert_eq!([1, 2, 3, 4].map(|size| timings(size).len()), [1, 3, 15, 105]);
 }
 
@@ -94,6 +95,7 @@ pub(crate) fn history<S: Spec>(
     let client = |process| Client { process, nth: 0, open: None, ended: 0 };
     let mut clients: Vec<Client> = (0..family.clients).map(client).collect();
     let mut time = 1;
+
     for _ in 0..family.operations * 20 {
         time += u64::from(!draw.percent(family.tie_percent));
         let fresh = calls.len() as u64 + family.clients;
@@ -110,6 +112,7 @@ pub(crate) fn history<S: Spec>(
             answers.push(None);
             continue;
         };
+
         let Some(ret) = answers[open].take() else {
             if source.waits(&state, &calls[open].op) {
                 continue;
@@ -120,11 +123,13 @@ pub(crate) fn history<S: Spec>(
             }
             continue;
         };
+
         let wrong = draw.percent(family.wrong_percent);
         let ret = if wrong { source.wrong(&calls[open].op, ret, draw) } else { ret };
         calls[open].answer = Some(Answer { end: time, ret });
         *client = Client { open: None, nth: client.nth + 1, ended: time, ..*client };
     }
+
     for place in 0..calls.len() {
         if draw.percent(family.wrong_percent) {
             shift(&mut calls, place, draw);

@@ -31,10 +31,12 @@ fn partitioned(workers: u64, operations: usize, draw: &mut Draw) -> Vec<Call<Wid
     let mut all: Vec<Worker> =
         (0..workers).map(|process| Worker { process, ..Worker::default() }).collect();
     let mut fresh = workers;
+
     for time in 1.. {
         let phase = time % 1_500;
         let place = draw.below(workers) as usize;
         let stuck = |place: usize| (place as u64) < workers * 3 / 5;
+
         if phase == 1_499 {
             for worker in all.iter_mut().enumerate().filter(|(place, _)| stuck(*place)) {
                 let worker = worker.1;
@@ -44,10 +46,12 @@ fn partitioned(workers: u64, operations: usize, draw: &mut Draw) -> Vec<Call<Wid
                 }
             }
         }
+
         // Blocked calls may still take effect, but get no answer.
         if phase >= 1_000 && stuck(place) && (all[place].open.is_none() || !draw.percent(2)) {
             continue;
         }
+
         let worker = &mut all[place];
         match (worker.open, worker.answer.take()) {
             (None, _) if calls.len() == operations => return calls,
@@ -137,15 +141,18 @@ fn windows_wider_than_two_words_are_searched() {
         for client in 0..200 {
             calls.push(super::call(client, 1_000 + client, Op::Write(written(client)), Ret::Done));
         }
+
         // Consecutive reads observe different writes, all of which are still open.
         for (place, value) in (0..).zip(&reads) {
             let start = 500 + 10 * place;
             calls.push(super::call(start, start + 5, Op::Read, Ret::Value(Some(*value))));
         }
+
         assert!(search_says(&calls), "{reads:?}");
         calls.push(super::call(2_000, 2_001, Op::Read, Ret::Value(Some(2))));
         assert!(search_says(&calls), "{reads:?}, then 2");
         calls.push(super::call(2_010, 2_011, Op::Read, Ret::Value(Some(3))));
+        // All writes have ended, so the value cannot change between the last two reads.
         assert!(!search_says(&calls), "{reads:?}, then 2 and 3");
     }
 }
@@ -168,6 +175,7 @@ fn sums_of_many_open_adds_are_not_searched_in_breadth() {
             (0..adds).map(|n| call(n, 1_000 + n, Op::Add(1 << n), Ret::Done)).collect();
         let sum = (1 << adds) - 1 - (1 << missed);
         calls.push(call(500, 501, Op::Read, Ret::Value(sum)));
+
         let key_history = super::key_history(&Counter(0), &calls);
         let all: Vec<u32> = (0..calls.len() as u32).collect();
         let problem = Problem::new(&key_history, &all, u64::MAX);

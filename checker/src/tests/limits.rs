@@ -78,11 +78,13 @@ fn a_violation_found_in_time_is_not_lost_when_the_shrink_is_stopped() {
         super::call(2, 3, Op::Read, Ret::Value(None)),
         super::call(4, 5, Op::Read, Ret::Value(Some(1))),
     ];
+
     // `stop` returns true from the second call on. The search calls it once, so shrinking is
     // stopped immediately.
     let asked = AtomicU64::new(0);
     let stop = || asked.fetch_add(1, Ordering::Relaxed) >= 1;
     let judgement = linearizable(&EMPTY, calls.to_vec(), &Options { stop: &stop, ..options() });
+
     assert_eq!(judgement.ruling, Verdict::Invalid);
     assert!(!judgement.violations[0].exact);
     assert_eq!(judgement.violations[0].operations, [0, 2]);
@@ -211,6 +213,7 @@ fn a_key_that_panics_is_unknown_and_named_and_the_others_are_decided() {
         assert_eq!((judgement.partitions, judgement.valid), (3, 2));
         assert_eq!(judgement.unknown[0].key.as_deref(), Some("b"));
         assert_eq!(judgement.unknown[0].reason, "the check panicked: thirteen");
+
         let mut bad = good();
         let read = super::call(6, 7, Op::Read, Ret::Value(Some(9)));
         bad.push(keyed("c", read));
@@ -245,6 +248,7 @@ fn copies_of_calls_are_counted() {
         let op = queue::Op::Enqueue(n);
         Call { index: n, process: 0, start: 2 * n, op, answer }
     };
+
     let calls: Vec<Call<Queue<u64>>> = (0..1_000).map(enqueue).collect();
     let keyed = |call: &Call<Queue<u64>>| Call {
         index: call.index,
@@ -256,12 +260,14 @@ fn copies_of_calls_are_counted() {
     let under_key: Vec<Call<Keyed<Queue<u64>>>> = calls.iter().map(keyed).collect();
     let empty = Queue(VecDeque::new());
     let copies = size_of_val(&calls[..]) as u64;
+
     // The smallest sufficient limit without keys. With keys, the copies need additional memory.
     let enough = (0..500_000).step_by(1_000).find(|bytes| {
         let limits = Limits { bytes: *bytes, ..Limits::default() };
         empty.specialised(&calls, false, &mut Budget::new(limits, &|| false)).is_ok()
     });
     let enough = enough.expect("500 bytes a call are enough");
+
     for (bytes, found) in
         [(enough, false), (enough + copies - 2_000, false), (enough + copies, true)]
     {
@@ -291,6 +297,7 @@ fn a_check_takes_the_same_steps_every_time() {
         wrong_percent: 1,
         tie_percent: 0,
     };
+
     let calls = history(family, &mut Draw::new(3));
     let once = super::judge(&EMPTY, &calls);
     assert_eq!(once, super::judge(&EMPTY, &calls));
@@ -306,6 +313,7 @@ fn the_largest_coordinates_are_coordinates() {
         let calls = [write.clone(), last(Ret::Value(value))];
         assert_eq!(super::judge(&EMPTY, &calls).ruling, verdict, "{value:?}");
     }
+
     let write = super::call(0, u64::MAX - 1, Op::Write(1), Ret::Done);
     let read = super::call(u64::MAX, u64::MAX, Op::Read, Ret::Value(None));
     assert!(!super::is_valid(&EMPTY, &[write, read]));

@@ -11,11 +11,13 @@ fn extend<S: Spec>(state: &S, calls: &[Call<S>], done: &mut Vec<bool>) -> bool {
     if calls.iter().zip(&*done).all(|(call, done)| *done || call.answer.is_none()) {
         return true;
     }
+
     for next in 0..calls.len() {
         let waits = |(other, done): (&Call<S>, &bool)| !done && ended_before(other, &calls[next]);
         if done[next] || calls.iter().zip(&*done).any(waits) {
             continue;
         }
+
         let call = &calls[next];
         let after = match &call.answer {
             None => state.successors(&call.op),
@@ -24,6 +26,7 @@ fn extend<S: Spec>(state: &S, calls: &[Call<S>], done: &mut Vec<bool>) -> bool {
                 if tried.is_valid_step(&call.op, &answer.ret) { vec![tried] } else { Vec::new() }
             }
         };
+
         done[next] = true;
         if after.iter().any(|after| extend(after, calls, done)) {
             return true;

@@ -11,9 +11,11 @@ pub(crate) fn assert_order<S: Spec>(initial: &S, calls: &[Call<S>], order: &[u32
     for (count, place) in order.iter().enumerate() {
         let call = &calls[*place as usize];
         assert!(!std::mem::replace(&mut done[*place as usize], true), "twice: {call:?}");
+
         let mut sooner = order[..count].iter().map(|place| &calls[*place as usize]);
         let late = sooner.find(|sooner| ended_before(call, sooner));
         assert!(late.is_none(), "{call:?} comes after {late:?} in {order:?} of {calls:?}");
+
         match &call.answer {
             None => {
                 assert_eq!(state.successors(&call.op).len(), 1, "it has one outcome");
@@ -27,6 +29,7 @@ pub(crate) fn assert_order<S: Spec>(initial: &S, calls: &[Call<S>], order: &[u32
             }
         }
     }
+
     let missing = calls.iter().zip(done).find(|(call, done)| call.answer.is_some() && !done);
     assert!(missing.is_none(), "{missing:?} is not in {order:?}");
 }

@@ -19,6 +19,7 @@ fn settings() -> [(&'static str, Rules); 12] {
         no_way_back: false,
         patience: usize::MAX,
     };
+
     [
         ("all", all),
         ("none", none),
@@ -60,6 +61,7 @@ fn rules_change_no_verdict_on_small_histories() {
         let family = small(seed, draw);
         illegal += u64::from(!verdict(&history(family, draw), seed));
     }
+
     println!("{rounds} small histories, {illegal} illegal: no rule changes a verdict");
     assert!(illegal > rounds / 10 && illegal < rounds * 9 / 10);
 }
@@ -80,6 +82,7 @@ fn rules_change_no_verdict_on_larger_histories() {
         };
         illegal += u64::from(!verdict(&history(family, draw), seed));
     }
+
     println!("{rounds} larger histories, {illegal} illegal: no rule changes a verdict");
     assert!(illegal > rounds / 50);
 }
@@ -94,6 +97,7 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
         let family = Family { values: 3, unknown_percent: 25, ..Family::new(5, 40) };
         let calls = history(family, &mut Draw::new(seed));
         let answered = calls.iter().filter(|call| call.answer.is_some()).count();
+
         let key_history = super::key_history(&EMPTY, &calls);
         let all: Vec<u32> = (0..calls.len() as u32).collect();
         let problem = Problem::new(&key_history, &all, u64::MAX);
@@ -103,8 +107,10 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
             let (found, progress) = search(&key_history, &problem, rules, &mut budget);
             (found, progress.returns, budget.spent())
         };
+
         let (found, _, spent) = within(u64::MAX);
         assert!(matches!(found, SearchOutcome::Legal(_)), "seed {seed}: {found:?}");
+
         for steps in spent.saturating_sub(120)..=spent {
             let (found, returns, _) = within(steps);
             tried += 1;
@@ -120,6 +126,7 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
             }
         }
     }
+
     println!("{tried} limits, {found_early} of them enough");
     assert!(found_early >= 60);
 }

@@ -26,6 +26,7 @@ pub(crate) fn simulate<S: Spec>(
         answer: Option<R>,
         idle_since: Option<u64>,
     }
+
     let mut state = initial.clone();
     let mut calls: Vec<Call<S>> = Vec::new();
     let mut clients: Vec<Client<S::Ret>> = (0..family.clients)
@@ -33,6 +34,7 @@ pub(crate) fn simulate<S: Spec>(
         .collect();
     let mut time = 0;
     let mut fresh = family.clients;
+
     while (calls.len() as u64) < family.operations || clients.iter().any(|who| who.open.is_some()) {
         time += u64::from(!draw.percent(family.tie_percent));
         let client = &mut clients[draw.below(family.clients) as usize];
@@ -46,6 +48,7 @@ pub(crate) fn simulate<S: Spec>(
             }
             continue;
         };
+
         let op = &calls[open].op;
         let lost = draw.percent(family.unknown_percent);
         match client.answer.take() {
@@ -67,6 +70,8 @@ pub(crate) fn simulate<S: Spec>(
                 continue;
             }
         }
+
+        // The outcome is unknown, so the client continues as a new process.
         *client = Client { process: fresh, open: None, answer: None, idle_since: None };
         fresh += 1;
     }

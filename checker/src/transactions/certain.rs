@@ -26,17 +26,20 @@ pub(super) fn with_reads(
     let helper_vertices = if has_real_time { count as usize } else { 0 };
     let splits_start_and_commit = level.isolation() == Isolation::Snapshot;
     let mut graph = Graph::new(transactions.to_vec(), helper_vertices, splits_start_and_commit);
+
     for (place, txn) in (0..count).zip(transactions) {
         for read in accesses.map_or(&[][..], |accesses| accesses.reads(place)) {
             if read.writer != INITIAL && read.writer != place {
                 graph.connect(read.writer, place, Kind::Read, read.key);
             }
         }
+
         if level.order() >= Order::Process
             && let Some(next) = next_in_process(history, transactions, *txn)
         {
             graph.connect(place, next, Kind::Process, NONE);
         }
+
         if has_real_time {
             let end = history.next_after[*txn as usize];
             let first_after_end = transactions.partition_point(|txn| *txn < end) as u32;

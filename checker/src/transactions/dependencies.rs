@@ -101,9 +101,11 @@ impl Dependencies<'_> {
             let next_moment = vertex + 1;
             return is_met(txn) && (next_moment == first_tail || is_met(next_moment));
         }
+
         if !self.versions.committed[vertex as usize] {
             return true;
         }
+
         let first_after_end = self.history.next_after[vertex as usize];
         if first_after_end < count
             && let Some(moment) = self.moment(first_after_end)
@@ -111,10 +113,12 @@ impl Dependencies<'_> {
         {
             return false;
         }
+
         let next_in_process = self.history.next_in_process[vertex as usize];
         if next_in_process != NONE && self.order != Order::Any && !is_met(next_in_process) {
             return false;
         }
+
         // An operation leads to the next writer of its key, and a write also leads to its readers.
         self.history.ops_of(vertex).all(|(place, op)| {
             let version = self.versions.of_op[place];
@@ -123,6 +127,7 @@ impl Dependencies<'_> {
             if version == tail {
                 return true;
             }
+
             let is_next_writer_met = match self.versions.next_writer(version, tail) {
                 Some(next) => is_self_or_met(&next),
                 None => !self.versions.tails.contains_key(&op.key()),
@@ -188,6 +193,7 @@ impl Dependencies<'_> {
         if version == tail {
             return None;
         }
+
         // A read precedes the next writer (`rw`) only at levels above read committed.
         let precedes_next_writer = op.is_write() || self.isolation > Isolation::ReadCommitted;
         // The successors are numbered: first the next writer, then the readers of a write, and then
@@ -197,6 +203,7 @@ impl Dependencies<'_> {
                 if precedes_next_writer { self.versions.next_writer(version, tail) } else { None };
             return Some(Successor { vertex: next.unwrap_or(NONE), kind, key });
         }
+
         let mut number = number as usize - 1;
         if op.is_write() && self.isolation > Isolation::ReadUncommitted {
             let readers = self.versions.readers(version);
@@ -205,6 +212,7 @@ impl Dependencies<'_> {
             }
             number -= readers.len();
         }
+
         if !precedes_next_writer || self.versions.next_writer(version, tail).is_some() {
             return None;
         }

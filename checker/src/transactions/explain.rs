@@ -31,9 +31,11 @@ impl Cases {
                 return vec![names.conflict(anomaly.kind, *key, first, second)];
             }
         };
+
         let cases = self.of(anomaly);
         let first_case = self.first(anomaly, steps, names.data_type);
         let mut sentences = names.case(&first_case, /* is_first */ true);
+
         // A cycle that supposes an order of writes is a proof only together with the other cases.
         if supposes(&first_case) {
             let others = cases.iter().take(CASES_SHOWN).skip(1);
@@ -121,6 +123,7 @@ impl Names<'_> {
         // Beside a time axis, "came before" would read as a statement about the clock.
         let order = format!("{from} must be ordered before {to}");
         let conclusion = if adds_conclusion { format!(", so {order}") } else { String::new() };
+
         match (&step.reason, basis) {
             (Reason::Write { .. }, Basis::Supposed) => format!("If {fact}, {order}."),
             (Reason::Write { key, .. }, Basis::Follows(cause)) => {
@@ -203,6 +206,7 @@ impl Names<'_> {
     ) -> String {
         let name = (self.key)(key);
         let [txn, other] = [*first_txn, *second_txn].map(self.transaction);
+
         if let (Access::Read(first_list), Access::Read(second_list)) = (first, second)
             && kind == AnomalyKind::IncompatibleOrder
         {
@@ -213,6 +217,7 @@ impl Names<'_> {
                 "{txn} read {name} as {first_text}, but {also} read it as {second_text}."
             );
         }
+
         let did = |access: &Access| match access {
             Access::Read(read) => format!("read {name} as {}", self.content(key, read)),
             Access::Write(value) => {
@@ -261,6 +266,7 @@ impl Names<'_> {
         let other = other.unwrap_or_else(|| "another transaction".into());
         let value = value.map_or("a value".into(), |value| (self.value)(key, value));
         let key = (self.key)(key);
+
         match kind {
             AnomalyKind::DuplicateElements => format!("{txn} read {key} with {value} in it twice."),
             AnomalyKind::UnwrittenValue => {

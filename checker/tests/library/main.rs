@@ -89,6 +89,7 @@ fn the_recorder_orders_calls_that_do_not_overlap() {
 
 #[test]
 fn only_calls_with_different_times_are_ordered() {
+    // Calls that touch at 5 are concurrent. With a start at 6, the first call certainly comes first.
     for (second_start, verdict) in [(5, Verdict::Valid), (6, Verdict::Invalid)] {
         // The tickets are right only if the second call may come first.
         let history = [
@@ -159,6 +160,7 @@ fn a_built_in_spec_gets_a_drawing_of_its_stale_read() {
         Operation::completed(2, 28, 33, ("k".into(), Op::Read), Ret::Value(Some(3))),
         Operation::open(3, 1, ("other".into(), Op::Write(3))),
     ];
+
     let text = check(&Keyed(Register(None)), history).to_string();
     // The axis has 33 columns for 33 ticks. Only a built-in spec knows what a read needs.
     let drawing = "INVALID: the history is not linearizable

@@ -36,6 +36,7 @@ fn read_texts(texts: &[&str]) -> Report {
 fn lists_are_read_from_text() {
     let names =
         |report: &Report| Vec::from_iter(report.anomalies.iter().map(|anomaly| anomaly.name()));
+
     for valid in [
         &["1, 2, 23", "1, 2", "1", "", "1, 2, 23"][..],
         &["", "1", "1, 2", "1, 2, 23", "1"],
@@ -44,6 +45,7 @@ fn lists_are_read_from_text() {
     ] {
         assert_eq!(names(&read_texts(valid)), [""; 0], "{valid:?}");
     }
+
     // The text of one list may be a prefix of another's although the lists diverge, as in `1, 2`
     // and `1, 23`.
     for wrong in [["1, 2", "1, 23"], ["1, 23", "1, 2"], ["1 2 23", "1 23"]] {
@@ -58,6 +60,7 @@ fn a_violation_is_explained() {
     let second = history.invoke(1);
     history.complete(first, Outcome::Ok).read_list(0, &[]).write(1, 10);
     history.complete(second, Outcome::Ok).read_list(1, &[]).write(0, 20);
+
     let report = check_all(&history);
     let names = Names {
         data_type: DataType::List,
@@ -65,6 +68,7 @@ fn a_violation_is_explained() {
         key: &|key| ["x", "y"][key as usize].to_owned(),
         value: &|_, value| value.to_string(),
     };
+
     assert_eq!(report.anomalies.len(), 1);
     assert_eq!(report.anomalies[0].name(), "G2-item");
     assert_eq!(
@@ -84,6 +88,7 @@ fn what_is_not_decided_is_unknown() {
         let txn = history.invoke(process);
         history.complete(txn, Outcome::Ok).write(0, process as ValueId);
     }
+
     for (limits, stop, halt) in [
         (Limits { steps: 10, ..Limits::default() }, false, Halt::Steps),
         (Limits { bytes: 10, ..Limits::default() }, false, Halt::Bytes),
@@ -93,6 +98,7 @@ fn what_is_not_decided_is_unknown() {
         assert_eq!(report.levels[0].ruling, Verdict::Unknown);
         assert_eq!(report.levels[0].undecided, Some(Undecided::Halted(halt)));
     }
+
     assert_eq!(check_all(&history).levels[0].ruling, Verdict::Valid);
 }
 
@@ -116,6 +122,7 @@ fn values_that_were_written_twice_are_not_judged() {
         }
         let reader = history.invoke(2);
         read(&mut history, reader, 7);
+
         let found = &check_all(&history).levels[0];
         let undecided = Undecided::WrittenTwice { key: 0, value: 7, writers: [0, 1] };
         assert_eq!(found.undecided, Some(undecided));
@@ -134,6 +141,7 @@ fn a_failed_transaction_may_be_repeated() {
             }
             let reader = history.invoke(2);
             read(&mut history, reader, 7);
+
             let report = check_all(&history);
             let is_valid = report.levels.iter().all(|found| found.ruling == Verdict::Valid);
             assert!(is_valid, "{data_type:?}, {outcomes:?}: {report:?}");
@@ -166,6 +174,7 @@ fn a_cycle_skips_the_appends_in_between() {
             _ => operations.write(0, value),
         };
     }
+
     let report = check(&history, &[Level::Serializable], Limits::default(), &|| false);
     assert_eq!(report.anomalies[0].transactions, [0, 49, 50]);
 }
@@ -178,6 +187,7 @@ fn a_violation_is_kept_if_weaker_levels_reach_the_limit() {
     history.complete(writer, Outcome::Ok).write(0, 1);
     let reader = history.invoke(1);
     history.complete(reader, Outcome::Ok).read_register(0, None);
+
     let is_kept = (1..200).any(|steps| {
         let levels = [Level::StrictSerializable, Level::Serializable];
         let report = check(&history, &levels, Limits { steps, ..Limits::default() }, &|| false);

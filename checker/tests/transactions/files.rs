@@ -76,6 +76,7 @@ pub(crate) fn elle(text: &str, data_type: DataType) -> Recorded {
     {
         events = items.clone();
     }
+
     let mut keys = Numbers::default();
     let mut values = Numbers::default();
     let mut recorded = Recorded { data_type, transactions: Vec::new(), events: Vec::new() };
@@ -88,6 +89,7 @@ pub(crate) fn elle(text: &str, data_type: DataType) -> Recorded {
         let named = named.flatten();
         // In a history without processes, each transaction gets its own.
         let process = named.unwrap_or(recorded.transactions.len() as u64 - open.len() as u64);
+
         let ops = event.field("value").map_or(&[][..], Value::items).iter().map(|op| {
             let [function, key, value] = op.items() else { panic!("not an operation: {op:?}") };
             let key = keys.of(key.text());
@@ -103,6 +105,7 @@ pub(crate) fn elle(text: &str, data_type: DataType) -> Recorded {
             }
         });
         let ops: Vec<Op> = ops.collect();
+
         let outcome = match event.field("type").map_or("", Value::text) {
             "invoke" => {
                 open.insert(process, recorded.transactions.len());
@@ -114,10 +117,12 @@ pub(crate) fn elle(text: &str, data_type: DataType) -> Recorded {
             "fail" => Outcome::Fail,
             _ => Outcome::Info,
         };
+
         let txn = open.remove(&process).unwrap_or_else(|| panic!("no invocation: {event:?}"));
         recorded.events.push(Event::Complete(txn));
         recorded.transactions[txn] = Transaction { process, outcome, ops };
     }
+
     recorded.events.extend(open.into_values().map(Event::Complete));
     recorded
 }

@@ -99,12 +99,14 @@ impl Blocks {
             bounding_calls: Vec::with_capacity(most_blocks),
         };
         let mut cas_left = blocks.assign_to_sources(history, sources)?;
+
         let initial = history.initial() as usize;
         let is_initial_seen = blocks.readers[initial] != BoundingCalls::NOTHING
             || blocks.replaced_by[initial] != NONE;
         if is_initial_seen {
             blocks.build_block(history, history.initial(), &mut cas_left)?;
         }
+
         for (place, call) in (0_u32..).zip(&history.calls) {
             let starts_block = sources.happened[place as usize]
                 && call.leaves().is_some()
@@ -113,6 +115,7 @@ impl Blocks {
                 blocks.build_block(history, place, &mut cas_left)?;
             }
         }
+
         match cas_left {
             0 => Ok(blocks),
             _ => Err(NoOrder::Illegal(blocks.find_cas_cycle(history, sources))),
@@ -168,6 +171,7 @@ impl Blocks {
                 // The source is the initial state, which ended before everything else.
                 None => own.first_end = (BEFORE, NONE),
             }
+
             for layer in [own, self.readers[source as usize].bounds(history)] {
                 let (first_end, ended_call) = layer.first_end;
                 let (latest_start, started_call) = latest;
@@ -180,12 +184,14 @@ impl Blocks {
                 latest = latest.max(layer.last_start);
                 bounds.join(layer);
             }
+
             match self.replaced_by[source as usize] {
                 NONE => break,
                 cas => source = cas,
             }
             *cas_left -= 1;
         }
+
         self.heads.push(head);
         self.bounding_calls.push(BoundingCalls::of(bounds));
         self.zones.push(Zone { first_end: bounds.first_end.0, last_start: bounds.last_start.0 });

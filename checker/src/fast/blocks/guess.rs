@@ -46,6 +46,7 @@ pub(super) fn choose_sources(
     if reads.iter().any(is_cas) {
         return Ok(false);
     }
+
     budget.spend(8 * history.calls.len() as u64)?;
     reads.sort_unstable_by_key(|place| (history.calls[*place as usize].end, *place));
     let mut blocks = GuessedBlocks::new(history, sources);
@@ -58,6 +59,7 @@ pub(super) fn choose_sources(
     if !blocks.resolve_conflicts(budget)? {
         return Ok(false);
     }
+
     for read in &blocks.reads {
         let source = read.sources[read.chosen];
         sources.of[read.place as usize] = source;
@@ -134,6 +136,7 @@ impl GuessedBlocks {
             forward: BTreeMap::new(),
             others: BTreeMap::new(),
         };
+
         for (place, call) in (0_u32..).zip(&history.calls) {
             let source = sources.of[place as usize];
             if source != NONE && sources.happened[place as usize] {
@@ -143,6 +146,7 @@ impl GuessedBlocks {
                 }
             }
         }
+
         blocks.zones = blocks.fixed.clone();
         // Index each block once, under the write or initial state that identifies it.
         for place in 0..=initial {
@@ -242,11 +246,13 @@ impl GuessedBlocks {
             let stands_alone = writer.is_none_or(|writer| writer.needs().is_none());
             (is_certain || stands_alone) && self.replaced_at[*source as usize] >= call.start
         };
+
         let visible = candidates.visible_writes(history, place);
         let sources: Vec<u32> = visible.filter(is_possible).take(MOST_CANDIDATES).collect();
         let longest_overlap =
             (0..sources.len()).max_by_key(|index| self.overlap(sources[*index], span));
         let Some(chosen) = longest_overlap else { return false };
+
         let block = self.block_of(sources[chosen]);
         self.reads.push(Read { place, span, sources, chosen });
         let is_member = true;
@@ -300,6 +306,7 @@ impl GuessedBlocks {
         let mut tabu = TabuList::default();
         let mut moves = 0;
         let mut failures = 0;
+
         while let Some(block) = waiting.pop_front() {
             if !self.has_happened(block) {
                 continue;
@@ -310,10 +317,12 @@ impl GuessedBlocks {
             if rivals.is_empty() {
                 continue;
             }
+
             moves += 1;
             if moves > LEAST_MOVES + self.reads.len() {
                 return Ok(false);
             }
+
             // The hash picks a rival pseudo-randomly, but the same one in every run.
             let rival = rivals[hash(moves as u64, &[]) as usize % rivals.len()];
             waiting.push_back(block);
@@ -323,6 +332,7 @@ impl GuessedBlocks {
                 let new_write = read.sources[best.chosen];
                 read.chosen = best.chosen;
                 tabu.insert((best.read, old_write), moves);
+
                 let old_block = self.block_of(old_write);
                 let new_block = self.block_of(new_write);
                 // The read leaves the old block and joins the new one.
@@ -359,6 +369,7 @@ impl GuessedBlocks {
                     // Moving this read would not change the time constraints on the block.
                     continue;
                 }
+
                 let without = self.zone_without(from, read);
                 let from_survives = self.happened[from as usize] || self.members[&from].len() > 1;
                 let remainder = from_survives.then_some(without);
@@ -371,6 +382,7 @@ impl GuessedBlocks {
                     if to == from || is_tabu {
                         continue;
                     }
+
                     let added_conflicts = self.added_conflicts(span, from, remainder, to);
                     budget.spend(8)?;
                     let tie_breaker = hash(moves as u64, &[u64::from(read), chosen as u64]);

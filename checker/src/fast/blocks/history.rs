@@ -96,6 +96,7 @@ impl RegisterHistory {
             has_cas: false,
             has_mismatch: false,
         };
+
         for place in 0..count {
             let (call, effect) = key_history.call_at(place, horizon);
             let answered = call.end.is_some();
@@ -103,9 +104,11 @@ impl RegisterHistory {
             let kind = kind(effect).ok_or(NoOrder::Declined(
                 "the effect of an operation is not known without running it",
             ))?;
+
             history.mutators += usize::from(matches!(kind, CallKind::Write(_) | CallKind::Cas(..)));
             history.has_cas |= matches!(kind, CallKind::Cas(..));
             history.has_mismatch |= answered && matches!(kind, CallKind::Mismatch(_));
+
             if call.start >= NEVER - 1 || answered && end == NEVER {
                 return Err(NoOrder::Declined("a timestamp is too large"));
             }

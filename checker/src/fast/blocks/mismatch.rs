@@ -48,6 +48,7 @@ pub(super) fn check(
     if !history.has_mismatch {
         return Ok(true);
     }
+
     budget.spend(4 * history.calls.len() as u64)?;
     let intervals = certain_intervals(history, sources, blocks);
     let overwrites = EarliestOverwrite::new(history);
@@ -57,6 +58,7 @@ pub(super) fn check(
         if !call.is_answered() || is_absent(call, state, history, sources, &overwrites) {
             continue;
         }
+
         // Only the first two intervals during this call are tried, because neighbouring intervals
         // usually have different states.
         let first = intervals.partition_point(|interval| interval.to < call.start);
@@ -65,6 +67,7 @@ pub(super) fn check(
         if open.any(|interval| interval.state != state) {
             continue;
         }
+
         // The call is illegal if one interval of the excluded state covers all of it.
         if let Some(interval) = intervals.get(first)
             && interval.from < call.start
@@ -97,10 +100,12 @@ fn certain_intervals(
             // `None` if the source is the initial state, which is state 0.
             let call = history.calls.get(source as usize);
             first_end = first_end.min((call.map_or(BEFORE, |call| call.end), source));
+
             let next = blocks.replaced_by[source as usize];
             if let Some(cas) = history.calls.get(next as usize) {
                 last_start = last_start.max((cas.start, next));
             }
+
             let (from, from_call) = first_end;
             let (to, to_call) = last_start;
             if from < to {
@@ -110,6 +115,7 @@ fn certain_intervals(
             source = next;
         }
     }
+
     debug_assert!(sources.happened.len() == history.calls.len());
     intervals.sort_by_key(|interval| (interval.from, interval.to));
     intervals

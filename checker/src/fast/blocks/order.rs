@@ -111,6 +111,7 @@ fn order_without_mismatches(
                 let moment = before.max(history.calls[call as usize].start);
                 base.push(PlacedCall { call, moment, state });
             };
+
             if source != history.initial() {
                 push(source);
             }

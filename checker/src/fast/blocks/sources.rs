@@ -92,9 +92,11 @@ pub(super) fn find_sources(
                 if *writers == Writers::Nobody { Writers::One(place) } else { Writers::Several };
         }
     }
+
     sources.writers = writers;
     sources.happened = history.calls.iter().map(RegisterCall::is_answered).collect();
     sources.of = vec![NONE; history.calls.len()];
+
     let mut finder = SourceFinder { history, sources, candidates: None };
     // Writes of unknown outcome that turned out to have happened. A cas among them needs a source
     // too.
@@ -150,6 +152,7 @@ impl SourceFinder<'_> {
                 }
             }
         };
+
         self.sources.of[place as usize] = source;
         if let Some(happened) = self.sources.happened.get_mut(source as usize)
             && !*happened
@@ -203,6 +206,7 @@ impl Candidates {
         if sources.writers[0] == Writers::Several {
             lists[0].push((history.initial(), BEFORE));
         }
+
         let mut ends = Vec::new();
         for (place, call) in (0_u32..).zip(&history.calls) {
             let Some(state) = call.leaves() else { continue };
@@ -219,6 +223,7 @@ impl Candidates {
                 });
             }
         }
+
         // Each entry gets the write that started last among those that had ended by then.
         ends.sort_unstable();
         for place in 1..ends.len() {
@@ -279,6 +284,7 @@ impl Candidates {
         let list = &self.lists[state as usize];
         // A binary search skips the writes that started after the call ended: there may be many.
         let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
+
         let mut only = None;
         for &(writer, latest) in list[..began].iter().rev() {
             budget.spend(1)?;
@@ -294,6 +300,7 @@ impl Candidates {
             }
             only = Some(writer);
         }
+
         debug_assert!(call.end == NEVER || call.end >= call.start);
         if only.is_none() {
             return Err(NoOrder::Illegal(vec![place]));

@@ -70,12 +70,14 @@ pub(crate) fn excerpt(
         .filter_map(|place| add(calls, place))
         .filter(|add| add.start <= late.end)
         .collect();
+
     let ended = adds.iter().filter(|add| add.end < late.start);
     let value = i128::from(initial.0) + ended.map(|add| add.amount).sum::<i128>();
     let start_of_late = KnownValuePoint { place: None, start: late.start, end: late.start, value };
     let reads = (0..calls.len() as u32).filter_map(|place| read(calls, place));
     let points: Vec<KnownValuePoint> =
         reads.filter(|read| read.end < late.start).chain([start_of_late]).collect();
+
     let (point, chosen) = match shortest_bound_proof(&adds, late, &points) {
         Some(found) => found,
         // The read is neither too low nor too high, so only divisibility can refute it.
@@ -84,6 +86,7 @@ pub(crate) fn excerpt(
     let mut places: Vec<u32> =
         chosen.iter().map(|add| add.place).chain(point.place).chain(late.place).collect();
     places.sort_unstable();
+
     // Count the adds that the starting value replaces. Only a point that is a read has a `place`.
     let is_earlier = |add: &&Add| match point.place {
         Some(_) => add.start <= point.end,

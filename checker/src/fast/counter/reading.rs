@@ -66,18 +66,21 @@ pub(super) fn read(
     let add_count = amounts.clone().count();
     let amount = amounts.clone().next().unwrap_or(1);
     budget.spend(calls.len() as u64)?;
+
     if amount == 0 || amounts.clone().any(|other| other != amount) {
         return read_weighted(initial, calls, budget);
     }
     if i64::try_from(initial + amount * add_count as i128).is_err() {
         return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
+
     let mut counts = Counts { adds: Vec::with_capacity(add_count), reads: Vec::new() };
     for (place, call) in calls.iter().enumerate() {
         budget.spend(1)?;
         let place = place as u32;
         let start = call.start;
         let Some(end) = valid_end(call) else { return Ok(Adds::Unclear(INVALID_SPAN)) };
+
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
             (Op::Read, None) => {}
@@ -134,8 +137,10 @@ fn read_weighted(
     if absolute_sum + initial.abs() > MOST {
         return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
+
     times.sort_unstable();
     times.dedup();
+
     let mut history = History::default();
     for (place, call) in calls.iter().enumerate() {
         budget.spend(u64::from(times.len().ilog2()))?;
@@ -143,6 +148,7 @@ fn read_weighted(
         let place = place as u32;
         let start = rank_of(call.start);
         let end = call.answer.as_ref().map_or(weighted::UNENDED, |answer| rank_of(answer.end));
+
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(amount), None | Some(Ret::Done)) => {
                 history.adds.push(weighted::Add { place, start, end, amount });

@@ -139,6 +139,7 @@ fn assign_by_deadline(
     // For each step so far, the deadline of the add that got it.
     let mut given = Vec::with_capacity(steps);
     let mut instants = Vec::with_capacity(adds.len());
+
     // The extra round assigns nothing. It only moves the remaining adds to `waiting`.
     for step in 1..=steps + 1 {
         let (from, _) = windows.from[step];
@@ -147,10 +148,12 @@ fn assign_by_deadline(
             budget.spend(1)?;
             waiting.push(Reverse((windows.last_by(span.end), add)));
         }
+
         budget.spend(1)?;
         if step > steps {
             break;
         }
+
         let Some(Reverse((deadline, add))) = waiting.pop() else {
             return Ok(Err(Conflict { first: limiting_read, second: None }));
         };
@@ -160,6 +163,7 @@ fn assign_by_deadline(
         given.push(deadline);
         instants.push((from.max(adds[add].start), add as u32));
     }
+
     // The remaining adds take effect after the read of the greatest value. An add that must come
     // earlier is a conflict.
     if let Some(Reverse((deadline, _))) = waiting.peek()
@@ -167,6 +171,7 @@ fn assign_by_deadline(
     {
         return Ok(Err(windows.passed(*deadline, &given)));
     }
+
     let remaining = waiting.into_iter().map(|Reverse((_, add))| add);
     let remaining = remaining.filter(|add| adds[*add].end < UNENDED);
     instants.extend(remaining.map(|add| (last_read_start.max(adds[add].start), add as u32)));

@@ -50,12 +50,14 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
     if let Some(calls) = bounds::conflict(&history, budget)? {
         return Ok(Finding::Illegal { by: NAME, calls });
     }
+
     // A counter that only shrinks is checked as one that only grows.
     if history.adds.iter().all(|add| add.amount <= 0) {
         history.negate();
     }
     let grows = history.adds.iter().all(|add| add.amount >= 0);
     let calls = (history.adds.len() + history.reads.len()) as u64;
+
     // The searches to try in turn, each with its allowance of steps.
     let attempts: &[(OrderSearchFn, u64)] = match grows {
         true => &[(order::find, QUICK_STEPS), (guided::find, STEPS), (order::find, STEPS)],
@@ -68,6 +70,7 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
             break;
         }
     }
+
     // Release the memory of the searches, and pay for checking the order.
     budget.hold(0)?;
     budget.spend(calls)?;

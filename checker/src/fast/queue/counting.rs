@@ -141,6 +141,7 @@ fn find_too_many_out(
     // `(position, item)`: the item was enqueued at this position or later, and has been dequeued.
     // So all items enqueued before this position must have left the queue.
     let mut latest_removed = (0, 0);
+
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;
         let QueueStep { kind, place, .. } = timeline.steps[*step as usize];
@@ -148,6 +149,7 @@ fn find_too_many_out(
             missing.call_started(kind);
             continue;
         }
+
         let StepKind::Take(item) = kind else { continue };
         // The n-th take of an item needs the n-th put to have started.
         let put_start = puts.starts_by_item[item as usize].get(taken[item as usize]);
@@ -156,12 +158,14 @@ fn find_too_many_out(
             let calls = excess_proof(operations, timeline, item, now, budget)?;
             return Ok(Some(Contradiction { end: operations.end_of(place), calls }));
         };
+
         latest_removed = latest_removed.max((put_start, item));
         let (overtaker_start, overtaker) = latest_removed;
         while let Some((_, gone)) = put_ends.next_if(|(end, _)| *end < overtaker_start) {
             budget.spend(1)?;
             missing.count_removed(gone);
         }
+
         if missing.total > missing.explained {
             let calls = overtaking_proof(
                 operations,
@@ -226,6 +230,7 @@ fn find_never_empty(
     if !steps.iter().any(|step| step.kind == StepKind::Empty) {
         return Ok(None);
     }
+
     // For the queue to be empty, the item of every ended put must have been removed.
     let mut missing = MissingItems::new(operations);
     // The last position so far at which the queue can have been empty.
@@ -243,6 +248,7 @@ fn find_never_empty(
             (_, true) => {}
             (kind, false) => missing.call_started(kind),
         }
+
         if missing.total <= missing.explained {
             last_empty = now;
         }
@@ -268,11 +274,13 @@ fn never_empty_proof(
             (_, true) => {}
             (kind, false) => missing.call_started(kind),
         }
+
         if now >= empty.start && missing.count_among(&witnesses) <= missing.explained {
             budget.spend(operations.items as u64)?;
             missing.add_until_unexplained(&mut witnesses);
         }
     }
+
     proof(operations, timeline, &witnesses, budget, &|step| match step.kind {
         StepKind::Put(item) => witnesses.contains(&item) && step.end < empty.end,
         StepKind::Take(item) => witnesses.contains(&item) && step.start < empty.end,
@@ -298,10 +306,12 @@ fn proof(
         let steps = timeline.steps.iter().filter(|step| step.place != NO_CALL && chosen(step));
         steps.map(|step| step.place).collect()
     };
+
     let mut calls = calls_where(is_chosen);
     if !operations.has_drains() {
         return Ok(calls.into_iter().collect());
     }
+
     let mut covered_items: BTreeSet<u32> = BTreeSet::new();
     loop {
         let drained = calls.iter().flat_map(|place| operations.drained_by(*place));
@@ -310,6 +320,7 @@ fn proof(
         if new_items.is_empty() {
             return Ok(calls.into_iter().collect());
         }
+
         if covered_items.is_empty() {
             covered_items.extend(items);
         }

@@ -107,6 +107,7 @@ impl OccupiedTimes {
     ) -> Result<Vec<u32>, Halt> {
         let enqueue_end = |item: u32| history.items[item as usize].enqueue.end;
         let mut calls = vec![empty.place];
+
         // The intervals in the chain cover the dequeue up to `covered`. Of the items enqueued
         // before `covered`, `longest` left the queue last.
         let mut covered = empty.start;
@@ -118,6 +119,7 @@ impl OccupiedTimes {
                 let (_, until) = self.presence_interval(history, item);
                 longest = longest.max(Some((until, item)));
             }
+
             let Some((until, item)) = longest.filter(|(until, _)| *until > covered) else { break };
             let item = &history.items[item as usize];
             calls.push(item.enqueue.place);

@@ -74,6 +74,7 @@ fn guess_empty_times(
     if !timeline.steps.iter().any(|step| step.kind == StepKind::Empty) {
         return Ok(Vec::new());
     }
+
     let costs = costs_of_being_empty(timeline, items, budget)?;
     let mut answers = Vec::new();
     let mut last: Option<u32> = None;
@@ -82,9 +83,11 @@ fn guess_empty_times(
         if kind != StepKind::Empty || !is_end {
             continue;
         }
+
         budget.spend(u64::from(now - start))?;
         let cost = |at: u32| costs[at as usize];
         let latest_cheapest = (start..now).min_by_key(|at| (cost(*at), std::cmp::Reverse(*at)));
+
         // Reuse the moment of the previous null answer if it lies within this dequeue and costs no
         // more.
         let mut at = latest_cheapest.unwrap_or(start);
@@ -94,6 +97,7 @@ fn guess_empty_times(
         {
             at = last;
         }
+
         answers.push(EmptyAnswer { step: *step, at });
         last = Some(at);
     }
@@ -121,6 +125,7 @@ fn costs_of_being_empty(
     let mut missing = 0;
     let mut inside = 0;
     let mut costs = Vec::with_capacity(timeline.events.len());
+
     for (step, is_end) in &timeline.events {
         budget.spend(1)?;
         match (timeline.steps[*step as usize].kind, is_end) {

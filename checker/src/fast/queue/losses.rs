@@ -48,6 +48,7 @@ pub(super) fn assign_lost_items(
     if lost.is_empty() {
         return Ok(Ok(Vec::new()));
     }
+
     let proofs = removal_proofs(history, budget)?;
     let earliest = first_to_end_by_suffix(&proofs, budget)?;
     let mut unknown = history.unknown.iter();
@@ -61,6 +62,7 @@ pub(super) fn assign_lost_items(
         let Some(proof) = earliest.get(after).map(|proof| &proofs[*proof as usize]) else {
             break; // Neither this item nor any later one has a deadline.
         };
+
         let (proving_dequeue, proving_enqueue) = proof.calls;
         calls.extend([enqueue.place, proving_dequeue]);
         calls.extend(proving_enqueue);
@@ -89,6 +91,7 @@ fn removal_proofs(
             calls: (dequeue.place, Some(enqueue.place)),
         }));
     }
+
     for empty in &history.empty {
         budget.spend(1)?;
         proofs.push(RemovalProof {
@@ -97,6 +100,7 @@ fn removal_proofs(
             calls: (empty.place, None),
         });
     }
+
     // This sort is fast: it only merges two sorted runs.
     proofs.sort_by_key(|proof| proof.start);
     Ok(proofs)

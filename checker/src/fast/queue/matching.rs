@@ -186,6 +186,7 @@ impl<'a> MatchSearch<'a> {
             failures: 0,
             attempt: 0,
         };
+
         for &(step, is_end) in &timeline.events {
             budget.spend(1)?;
             let place = step as usize;
@@ -255,6 +256,7 @@ impl<'a> MatchSearch<'a> {
         let mut unknown_used = 0;
         let mut chosen = vec![reserved_take];
         let mut removals = Vec::with_capacity(puts.len());
+
         for put in puts {
             let mut first_to_end: Option<u32> = None;
             for take in self.takes.unused(self.item(*put), &self.is_used) {
@@ -269,6 +271,7 @@ impl<'a> MatchSearch<'a> {
                     first_to_end = Some(*take);
                 }
             }
+
             match first_to_end {
                 Some(take) => {
                     chosen.push(take);
@@ -298,6 +301,7 @@ impl<'a> MatchSearch<'a> {
         if self.is_used[take as usize] {
             return Ok(true);
         }
+
         let item = self.item(take);
         // The cheapest choice so far: its cost, its enqueue, and the removals of its *blockers*,
         // which are the items that were certainly enqueued earlier.
@@ -320,6 +324,7 @@ impl<'a> MatchSearch<'a> {
                 fewest_blockers = blockers;
             }
         }
+
         let Some((_, put, removals)) = best else {
             if self.use_unknown_drain(now, budget)? {
                 return self.match_dequeue(now, take, 0, random, budget);
@@ -328,6 +333,7 @@ impl<'a> MatchSearch<'a> {
             self.blame(&fewest_blockers);
             return Ok(false);
         };
+
         for removal in removals {
             self.remove(now, removal);
         }

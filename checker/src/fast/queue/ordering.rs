@@ -71,11 +71,13 @@ pub(super) fn order(
         }
     }
     order.append(&mut dequeues);
+
     // A null answer comes last in its epoch.
     for (instant, place) in empty {
         let epoch = epoch_ends.partition_point(|end| *end < instant) as u32;
         order.push(TimedCall { epoch, moment: NEVER, place });
     }
+
     // The sort is stable, so at the same moment an item goes in before it comes out. It is fast,
     // because `order` consists of sorted runs.
     order.sort_by_key(|call| (call.epoch, call.moment));
@@ -114,6 +116,7 @@ fn sequence(
     let mut waits = vec![2_u8; clipped.len()];
     let mut sides =
         [StartsAndEnds::enqueues(history, budget)?, StartsAndEnds::dequeues(clipped, budget)?];
+
     let mut sequence = Vec::with_capacity(clipped.len());
     let mut ready = Vec::new();
     while sequence.len() < clipped.len() {
@@ -123,6 +126,7 @@ fn sequence(
             sequence.push(item);
             continue;
         }
+
         for side in &mut sides {
             side.release(&is_placed, &mut waits, &mut ready);
         }

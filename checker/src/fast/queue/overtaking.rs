@@ -18,18 +18,21 @@ pub(super) fn find(
         let item = &history.items[item as usize];
         item.dequeue.map(|dequeue| (item.enqueue, dequeue))
     };
+
     let mut ended = history.by_end.iter().filter_map(|item| taken(*item)).peekable();
     let mut last_out = None;
     let mut found: Option<Contradiction> = None;
     for item in 0..history.items.len() as u32 {
         budget.spend(1)?;
         let Some((enqueue, dequeue)) = taken(item) else { continue };
+
         while let Some(before) = ended.next_if(|(before, _)| before.end < enqueue.start) {
             let (_, its_dequeue) = before;
             if last_out.is_none_or(|(_, late): (_, super::Span)| late.start < its_dequeue.start) {
                 last_out = Some(before);
             }
         }
+
         let Some((older_enqueue, older_dequeue)) = last_out else { continue };
         let overtakes = dequeue.end < older_dequeue.start;
         if overtakes && found.as_ref().is_none_or(|found| dequeue.end < found.end) {

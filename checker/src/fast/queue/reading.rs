@@ -31,6 +31,7 @@ pub(super) fn read<T: Value>(
         let Some(span) = span(place as u32, call) else {
             return Ok(Err(INVALID_SPAN));
         };
+
         match (&call.op, call.answer.as_ref().map(|answer| &answer.ret)) {
             (Op::Enqueue(item), ret) => {
                 if !reader.add_enqueue(item, span) {
@@ -52,6 +53,7 @@ pub(super) fn read<T: Value>(
             },
         }
     }
+
     for (item, span) in early {
         budget.spend(1)?;
         match reader.find(item) {

@@ -79,11 +79,13 @@ impl Operations {
             let next = numbers.len() as u32;
             *numbers.entry(item).or_insert(next)
         };
+
         let mut operations = Self { initial: initial.0.len(), ..Self::default() };
         for item in &initial.0 {
             let kind = OperationKind::One(StepKind::Put(number(item)));
             operations.list.push(Operation { place: NO_CALL, start: 0, end: 0, kind });
         }
+
         for (place, call) in (0_u32..).zip(calls) {
             budget.spend(1)?;
             let Some(span) = reading::span(place, call) else {
@@ -109,6 +111,7 @@ impl Operations {
             };
             operations.list.push(Operation { place, start: span.start, end: span.end, kind });
         }
+
         operations.items = numbers.len();
         Ok(Ok(operations))
     }
@@ -323,6 +326,7 @@ fn split_into_steps(
 ) -> (Vec<QueueStep>, Vec<TimedEvent>) {
     let mut steps: Vec<QueueStep> = Vec::with_capacity(operations.list.len());
     let mut events = Vec::new();
+
     // A step with a `moment` starts and ends at that moment. Any other step spans its operation.
     let mut add_step = |kind, operation: &Operation, moment: Option<u64>| {
         let step = steps.len() as u32;
@@ -336,6 +340,7 @@ fn split_into_steps(
             events.push(TimedEvent { time, tie, step, is_end: true });
         }
     };
+
     for operation in &operations.list[operations.initial..] {
         match operation.kind {
             OperationKind::One(kind) => add_step(kind, operation, None),

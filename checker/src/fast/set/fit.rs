@@ -118,6 +118,7 @@ impl Element {
         let mut since = 0;
         let mut run_index = 0;
         let mut wrong_reads = 0;
+
         // Each pass covers one phase: the reads `since..until`, which should all show `value`.
         for phase in 0..=self.changes.len() {
             let change = self.changes.get(phase);
@@ -125,6 +126,7 @@ impl Element {
                 Some(change) => read_times.at.partition_point(|at| *at < change.at),
                 None => read_times.at.len(),
             } as u32;
+
             // A run is a range of consecutive reads that agree on whether the element is in the
             // set.
             while let Some(current_run) = self.runs.get(run_index) {
@@ -139,6 +141,7 @@ impl Element {
                 }
                 run_index += 1;
             }
+
             since = until;
             value = change.is_some_and(|change| change.value);
         }
@@ -184,6 +187,7 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
     let rounds = (LEAST_ROUNDS + history.calls.len() / CALLS_PER_ROUND).min(MOST_ROUNDS);
     let all_elements: Vec<u32> = (0..fitter.elements.len() as u32).collect();
     let mut disagreeing = all_elements.clone();
+
     for round in 1..=rounds * EXTENSION {
         fitter.sort(budget)?;
         fitter.find_runs(budget)?;
@@ -193,10 +197,12 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
                 return Ok(proof.map_or(FitResult::Nothing, FitResult::Illegal));
             }
         }
+
         disagreeing = fitter.find_disagreeing(budget)?;
         if disagreeing.is_empty() {
             return Ok(FitResult::Order(fitter.order_calls()));
         }
+
         // Only two rounds try to refute these elements: an early one and round `rounds`.
         let suspects = match round {
             PROOF_ROUND_IF_SMALL if is_small => &all_elements,
@@ -209,6 +215,7 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
                 return Ok(FitResult::Illegal(proof));
             }
         }
+
         if round % ROUNDS_PER_RESET == 0 {
             fitter.reset_weights();
         }
@@ -225,6 +232,7 @@ impl<'a> OrderFitter<'a> {
         let times = distinct_times(history, budget)?;
         let rank = |time: u64| times.partition_point(|other| *other < time) as Time;
         let after_all_times = times.len() as Time + 1.0;
+
         let mut elements: Vec<Element> = history.initial.iter().map(|_| Element::new()).collect();
         let mut reads = Vec::with_capacity(history.reads.len());
         for (place, call) in (0..).zip(&history.calls) {
@@ -233,6 +241,7 @@ impl<'a> OrderFitter<'a> {
             let start = rank(call.span.start);
             // The half makes calls overlap if they share a time.
             let end = if answered { rank(call.span.end) + 0.5 } else { after_all_times };
+
             let (element, value) = match call.kind {
                 CallKind::Change { element, value } | CallKind::Contains { element, value } => {
                     (element, value)
@@ -248,6 +257,7 @@ impl<'a> OrderFitter<'a> {
                 Requirement { start, end, answered, value, changes, call: place, price: 0 };
             elements[element as usize].requirements.push(requirement);
         }
+
         let order = (0..reads.len() as u32).collect();
         let random = Random::new(1);
         let read_times = ReadTimes::default();
@@ -284,12 +294,14 @@ impl<'a> OrderFitter<'a> {
     fn find_runs(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let Self { history, elements, order, .. } = self;
         elements.iter_mut().for_each(|element| element.runs.clear());
+
         // For each element, the start of the current run, and whether its reads show the element.
         let mut current_runs = vec![(0, false); elements.len()];
         let mut shown_before: &[u32] = &[];
         for (place, read) in (0..).zip(order.iter()) {
             let shown = history.shown(*read);
             budget.spend(1 + shown.len() as u64 / 4)?;
+
             // Merge the two sorted lists. An element that is in only one of them begins a new run.
             let mut old_index = 0;
             let mut new_index = 0;
@@ -307,6 +319,7 @@ impl<'a> OrderFitter<'a> {
             }
             shown_before = shown;
         }
+
         let until = order.len() as u32;
         for (element, (from, value)) in elements.iter_mut().zip(current_runs) {
             element.runs.push(ReadRun { value, from, until });
@@ -403,6 +416,7 @@ impl<'a> OrderFitter<'a> {
         let later = here + changes[here..].partition_point(|change| change.at < end);
         let first = changes.partition_point(|change| change.at <= start);
         budget.spend((later - first.min(here)) as u64)?;
+
         let mut best_rank = (i64::MAX, 0);
         let mut best_time = at;
         let mut consider = |cost_change: i64, from: Time, until: Time| {
@@ -415,16 +429,19 @@ impl<'a> OrderFitter<'a> {
                 best_time = time;
             }
         };
+
         // How much the cost changes if the read moves past a change of an element.
         let cost_change = |change: ElementChange| {
             let weight = elements[change.element as usize].weight;
             let agrees_afterwards = history.shows(read, change.element) == change.is_added;
             if agrees_afterwards { -weight } else { weight }
         };
+
         // Interval n lies between the changes n - 1 and n.
         let start_of =
             |interval: usize| if interval == 0 { start } else { changes[interval - 1].at };
         let end_of = |interval: usize| changes.get(interval).map_or(end, |change| change.at);
+
         // Also try another moment in the current interval. The cost is the same, but different
         // calls may be open then.
         consider(0, start_of(here), end_of(here));
@@ -433,6 +450,7 @@ impl<'a> OrderFitter<'a> {
             total_change += cost_change(change);
             consider(total_change, start_of(place + 1), end_of(place + 1));
         }
+
         total_change = 0;
         for place in (first..here).rev() {
             total_change -= cost_change(changes[place]);
@@ -449,10 +467,12 @@ impl<'a> OrderFitter<'a> {
             is_after_changes: bool,
             call: u32,
         }
+
         let mut placed = Vec::with_capacity(self.history.calls.len());
         for (read, &call) in self.reads.iter().zip(&self.history.reads) {
             placed.push(PlacedCall { at: read.at, is_after_changes: false, call });
         }
+
         for (element, initial) in self.elements.iter().zip(&self.history.initial) {
             let Element { requirements, changes, .. } = element;
             let mut used = vec![false; requirements.len()];
@@ -461,6 +481,7 @@ impl<'a> OrderFitter<'a> {
                 let call = requirements[*place as usize].call;
                 placed.push(PlacedCall { at: change.at, is_after_changes: false, call });
             }
+
             for (requirement, used) in requirements.iter().zip(used) {
                 if used || !requirement.answered {
                     continue;
@@ -469,6 +490,7 @@ impl<'a> OrderFitter<'a> {
                 placed.push(PlacedCall { at, is_after_changes: true, call: requirement.call });
             }
         }
+
         placed.sort_by(|a, b| {
             a.at.total_cmp(&b.at).then(a.is_after_changes.cmp(&b.is_after_changes))
         });

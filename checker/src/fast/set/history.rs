@@ -54,11 +54,13 @@ impl SetHistory {
         budget.spend(2 * elements.len() as u64)?;
         elements.sort_unstable();
         elements.dedup();
+
         let number = |element: &T| elements.binary_search(&element).ok().map(|place| place as u32);
         let mut history = Self {
             initial: elements.iter().map(|element| initial.0.contains(*element)).collect(),
             ..Self::default()
         };
+
         for (place, call) in calls.iter().enumerate() {
             budget.spend(1)?;
             let span = Span::new(place, call);

@@ -173,6 +173,7 @@ pub(super) fn find_changes(
         // A node is `(state, events before the phase, node of the previous phase)`.
         nodes: vec![(initial, 0, None)],
     };
+
     // The first phase has the initial state and costs nothing. It begins at 0, and the events are
     // numbered from 1.
     sweep.phases[usize::from(initial)].push(0, 0, 0);
@@ -212,6 +213,7 @@ fn events(requirements: &[Requirement], runs: &[ReadRun], reads: &ReadTimes) -> 
         events.push(TimedEvent::instant(requirement.end, Event::End(place)));
     }
     events.sort_by(|a, b| a.start.total_cmp(&b.start));
+
     let call_event_count = events.len();
     for run in runs {
         let mut from = run.from as usize;
@@ -230,6 +232,7 @@ fn events(requirements: &[Requirement], runs: &[ReadRun], reads: &ReadTimes) -> 
             from = to;
         }
     }
+
     events.sort_by(|a, b| a.start.total_cmp(&b.start));
     events
 }
@@ -264,6 +267,7 @@ impl Sweep<'_> {
                 self.open[usize::from(requirement.value)].retain(|other| *other != place);
             }
         }
+
         self.phases.iter().any(|phases| !phases.all.is_empty())
     }
 
@@ -325,9 +329,11 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
     let mut started: [Vec<u32>; 2] = Default::default();
     let mut next = 0;
     let mut assigned = Vec::with_capacity(changes.len());
+
     for requirement in requirements.iter_mut() {
         requirement.price -= requirement.price / PRICE_DECAY_DIVISOR;
     }
+
     for change in changes {
         while let Some(requirement) = requirements.get(next)
             && requirement.start <= change.at
@@ -340,6 +346,7 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
             }
             next += 1;
         }
+
         let unassigned = &mut unassigned[usize::from(change.value)];
         let has_ended = |place: u32| requirements[place as usize].end < change.at;
         while unassigned.peek().is_some_and(|(_, place)| has_ended(*place)) {

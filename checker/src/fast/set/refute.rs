@@ -75,6 +75,7 @@ impl<'a> Refuter<'a> {
             budget.spend(2 * requirements.len() as u64)?;
             Ok(illegal_at(initial, &requirements).is_some())
         };
+
         // The last few answers are usually enough, so start with a short suffix and double it.
         let mut count = 1;
         while !is_illegal(&answers[answers.len().saturating_sub(count)..], budget)? {
@@ -84,6 +85,7 @@ impl<'a> Refuter<'a> {
             count *= 2;
         }
         answers.drain(..answers.len().saturating_sub(count));
+
         // Remove each answer that the contradiction does not need.
         let mut place = 0;
         while place < answers.len() && answers.len() <= MOST_SHRUNK {

@@ -36,9 +36,11 @@ pub(super) fn appended(
             break;
         }
     }
+
     let (parts, _) = texts.parts(longest);
     budget.spend(longest.len() as u64)?;
     let texts_in_prefix = texts_by_prefix_length(texts, &parts, longest.len());
+
     let reads_before_fork = fork.unwrap_or(reads.len());
     let forked_parts;
     let mut lists: Vec<(Span, &[u32])> = Vec::with_capacity(reads_before_fork + 1);
@@ -49,6 +51,7 @@ pub(super) fn appended(
             length => lists.push((span, &parts[..length])),
         }
     }
+
     if let Some(place) = fork {
         let (span, string) = reads[place];
         let (parts, rest) = texts.parts(string);
@@ -58,6 +61,7 @@ pub(super) fn appended(
         forked_parts = parts;
         lists.push((span, forked_parts.as_slice()));
     }
+
     let appends = appends.iter().map(|(span, text)| (*span, text)).collect();
     Ok(match list(&[], appends, lists, budget)? {
         Finding::Legal { order, .. } => Finding::Legal { by: NAME, order },

@@ -168,6 +168,7 @@ impl<'a> ObservedStates<'a> {
         let mut reads: Vec<u32> = (0..self.calls.len() as u32).collect();
         reads.retain(|place| self.answer(*place).is_some());
         sort::by_key(&mut reads, |place| self.end(*place));
+
         for read in reads {
             let string = self.answer(read).unwrap_or_default();
             let (parts, rest) = self.parts(string);
@@ -175,6 +176,7 @@ impl<'a> ObservedStates<'a> {
             if !rest.is_empty() {
                 return Ok(Reads::Conflict(vec![read]));
             }
+
             let mut state = EMPTY;
             for (nth, &text) in parts.iter().enumerate() {
                 state = self.see(state, text, read);
@@ -182,6 +184,7 @@ impl<'a> ObservedStates<'a> {
                 if nth > 0 && self.texts.appends(text).is_empty() {
                     return Ok(Reads::Conflict(vec![read]));
                 }
+
                 // Each state that this text leads to needs a call of its own.
                 let states = self.led_to.get(&text).map_or(&[][..], Vec::as_slice);
                 match (states, self.texts.writers_of(text).len()) {
@@ -211,6 +214,7 @@ impl<'a> ObservedStates<'a> {
             if *first_successor == EMPTY {
                 *first_successor = state;
             }
+
             let written = before == EMPTY && self.texts.is_written(text);
             // The state occurs at most once if only one call has its text, or if it can only arise
             // by an append to a state that occurs at most once.
@@ -219,6 +223,7 @@ impl<'a> ObservedStates<'a> {
             self.led_to.entry(text).or_default().push(state);
             return state;
         }
+
         // Remember the shortest read that shows the state. `EMPTY` has no entry, hence the `- 1`.
         let length_shown = |place| self.answer(place).map_or(0, str::len);
         let least = self.entries[state as usize - 1].least;
@@ -265,6 +270,7 @@ impl<'a> ObservedStates<'a> {
         if appends.len().max(states.len()) > MOST_REPEATED {
             return Ok(false);
         }
+
         let mut evidence = BTreeSet::new();
         // For each state, the appends that may have made it.
         let mut unmatched: Vec<(StringId, Vec<u32>)> = Vec::new();
@@ -279,6 +285,7 @@ impl<'a> ObservedStates<'a> {
                     None => possible.push(append),
                 }
             }
+
             let before = self.get(state).map(|entry| entry.before);
             let written = before == Some(EMPTY) && self.texts.is_written(text);
             match (written, possible.is_empty()) {
@@ -289,6 +296,7 @@ impl<'a> ObservedStates<'a> {
                 (false, false) => unmatched.push((state, possible)),
             }
         }
+
         // An append makes only one state, so each match rules it out for the other states.
         while let Some(sure) = unmatched.iter().position(|(_, possible)| possible.len() == 1) {
             let (state, possible) = unmatched.swap_remove(sure);

@@ -87,6 +87,7 @@ fn search(
             epochs.hide(call);
             continue;
         }
+
         // A read gains weight when it displaces others. Heavy reads skip the narrow beams.
         let narrow_widths = WEIGHTS.iter().filter(|weight| **weight < epochs.weight(call)).count();
         let mut best = None;

@@ -68,6 +68,7 @@ pub(super) fn split(
         Ok(longest) => longest,
         Err(calls) => return Ok(crate::fast::layers::illegal(NAME, calls)),
     };
+
     let places = Places::new(texts, longest, appends, &reads, budget)?;
     let steps = STEPS + STEPS_PER_CALL * (appends.len() + reads.len()) as u64;
     let found = budget.at_most(steps, |budget| {
@@ -78,12 +79,14 @@ pub(super) fn split(
         }
         Ok(None)
     });
+
     let found = match found {
         // Either the limit for this search is reached, or the whole budget is spent. In the second
         // case `budget.spend` below reports it.
         Err(Halt::Steps | Halt::Bytes) => None,
         found => found?,
     };
+
     // Release the memory of the sweeps.
     budget.hold(0)?;
     budget.spend(1)?;

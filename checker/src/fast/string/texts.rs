@@ -74,9 +74,11 @@ impl<'a> Texts<'a> {
                 return Ok(Err("an empty text is appended"));
             }
         }
+
         budget.spend(changes.len() as u64)?;
         changes.sort_unstable();
         let groups = group_by_text(&changes);
+
         let mut lengths: Vec<usize> = groups.iter().map(|group| group.text.len()).collect();
         lengths.sort_unstable();
         lengths.dedup();

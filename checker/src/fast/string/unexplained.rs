@@ -101,6 +101,7 @@ pub(crate) fn find(
             (Op::Append(text), _) => mutators.push(Mutator { span, text, is_write: false }),
         }
     }
+
     sort::by_key(&mut reads, |(span, _)| span.end);
     for (read, string) in reads {
         let hidden_before = mutators.hidden_before(read);
@@ -180,6 +181,7 @@ fn is_composed(
     // minimized over all choices of calls. The next append must not have ended before this time.
     let mut latest: Vec<Option<u64>> = vec![None; rest.len() + 1];
     latest[0] = Some(write.map_or(0, |write| write.start));
+
     for length in 0..rest.len() {
         let Some(before) = latest[length] else { continue };
         budget.spend(visible.len() as u64)?;

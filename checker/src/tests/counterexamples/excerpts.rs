@@ -64,17 +64,20 @@ fn excerpts_are_sound_and_illegal_alone() {
                 }
                 continue;
             }
+
             let Finding::Illegal { calls: proof, .. } = find(&Counter(0), &calls) else { continue };
             let Some(excerpt) = Counter(0).excerpt(&calls, &proof) else {
                 none += 1;
                 continue;
             };
+
             excerpts += 1;
             assert!(excerpt.calls.is_sorted_by(|a, b| a < b), "{excerpt:?}");
             let chosen: Vec<Call<Counter>> =
                 excerpt.calls.iter().map(|place| calls[*place as usize].clone()).collect();
             assert!(!is_legal(&excerpt.start, &chosen), "{excerpt:?} of {calls:?}");
         }
+
         assert!(legal > 1_000 && excerpts > 1_000, "{amounts:?}: {legal}, {excerpts}");
         assert_eq!(none, 0, "{amounts:?}");
     }
@@ -91,10 +94,12 @@ fn a_stale_read_is_proven_by_the_read_before_it() {
     let mut calls = growing(500);
     calls.extend([read(2_000, 2_001, 120), add(2_002, 2_003, 1)]);
     let judgement = judge(&Counter(0), &calls);
+
     let violation = &judgement.violations[0];
     assert_eq!(violation.operations, [1_998, 2_000]);
     assert_eq!(violation.earlier, Some(Earlier { operations: 500, state: "500".to_owned() }));
     assert!(violation.exact);
+
     assert_eq!(
         violation.sentences,
         [
@@ -120,12 +125,15 @@ fn only_what_the_late_read_must_or_may_count_is_kept() {
         calls: calls.to_vec(),
         earlier,
     };
+
     // Two adds started and ended between the reads, but the second read is only one higher.
     let open = Call { answer: None, ..add(400, 400, 1) };
     let lost = [open, read(401, 401, 101), add(402, 403, 1), add(402, 403, 1), read(404, 405, 102)];
     assert_eq!(about(&lost), excerpt(101, &[201, 202, 203, 204], 101));
+
     let unread = [add(400, 401, 1), add(402, 403, 1), read(404, 405, 101)];
     assert_eq!(about(&unread), excerpt(100, &[199, 200, 201, 202], 100));
+
     // The read is too high, even if all open adds are counted.
     let surplus = [add(400, 409, 1), add(402, 403, 1), read(404, 405, 104), add(406, 407, 1)];
     assert_eq!(about(&surplus), excerpt(100, &[199, 200, 201, 202], 100));

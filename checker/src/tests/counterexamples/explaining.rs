@@ -22,9 +22,11 @@ fn a_stale_read_is_told_step_by_step() {
     let options =
         Options { coordinates: Coordinates::Nanoseconds, label: &label, ..crate::tests::options() };
     let judgement = linearizable(&EMPTY, stale(), &options);
+
     assert_eq!(judgement.message, "no order of the operations is legal");
     let violation = &judgement.violations[0];
     assert!(violation.exact);
+
     let step = |operation, text: &str, before: &str, after: &str| Step {
         operation,
         text: text.to_owned(),
@@ -43,6 +45,7 @@ fn a_stale_read_is_told_step_by_step() {
             why: "needs 3, finds 7".to_owned(),
         }]
     );
+
     assert_eq!(
         violation.sentences,
         [
@@ -87,6 +90,7 @@ fn operations_that_are_told_alike_are_numbered() {
         call(2, 3, Op::Cas(Some(3), 4), Ret::Swapped),
         call(4, 5, Op::Cas(Some(3), 4), Ret::Swapped),
     ];
+
     let violation = &judge(&EMPTY, &calls).violations[0];
     assert_eq!(violation.operations, [0, 2, 4]);
     let text = violation.sentences.join(" ");
@@ -102,6 +106,7 @@ fn what_may_have_happened_is_said() {
         call(4, 5, Op::Read, Ret::Value(Some(2))),
         call(6, 7, Op::Read, Ret::Value(Some(1))),
     ];
+
     let violation = &judge(&EMPTY, &calls).violations[0];
     assert_eq!(violation.operations, [0, 2, 4, 6]);
     let text = violation.sentences.join("\n");

@@ -70,11 +70,13 @@ fn sound_sets_of_legal_histories_are_legal<S: Spec>(
                 dependencies.shields_reads = round % 2 == 1;
                 let chosen: Vec<usize> =
                     (0..dependencies.len()).filter(|_| draw.percent(35)).collect();
+
                 let mut draft = Draft::default();
                 let is = dependencies.complete(&chosen, usize::MAX, &mut draft, budget).unwrap();
                 assert!(is || most < calls.len());
                 let completed = is.then_some(draft.kept);
                 let without = without(&dependencies, &dependencies.all(), &chosen, budget);
+
                 for kept in completed.into_iter().chain([without]) {
                     let part = as_of(&key_history, &dependencies, &kept);
                     assert!(
@@ -87,6 +89,7 @@ fn sound_sets_of_legal_histories_are_legal<S: Spec>(
             }
         }
     }
+
     println!("{count} proper sound sets of legal histories: all legal");
     assert!(count > 10_000);
 }
@@ -163,6 +166,7 @@ fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
         if judgement.ruling == Verdict::Valid {
             continue;
         }
+
         illegal += 1;
         let violation = &judgement.violations[0];
         let part: Vec<Call<Plain>> = calls
@@ -170,12 +174,14 @@ fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
             .filter(|call| violation.operations.contains(&call.index))
             .cloned()
             .collect();
+
         assert_eq!(part.len(), violation.operations.len());
         assert!(!is_legal(&EMPTY, &part), "seed {seed}: {part:#?}");
         assert_eq!(judge(&EMPTY, &part).ruling, Verdict::Invalid, "judged again, seed {seed}");
         inexact += u64::from(!violation.exact);
         assert!(!violation.sentences.is_empty());
     }
+
     println!("{illegal} counterexamples, all illegal by every order");
     assert!(illegal > 2_000);
     assert_eq!(inexact, 0);
@@ -191,12 +197,14 @@ fn the_write_that_explains_a_mismatch_is_kept() {
         crate::tests::call(4, 5, Op::Cas(Some(1), 9), Ret::Mismatch),
         crate::tests::call(6, 7, Op::Read, Ret::Value(Some(8))),
     ];
+
     let key_history = crate::tests::key_history(&EMPTY, &calls);
     let dependencies = CallDependencies::new(&key_history, 5);
     let budget = &mut Budget::new(Limits::default(), &|| false);
     let without = without(&dependencies, &dependencies.all(), &[1], budget);
     assert!(!without.contains(2), "the mismatch must go with the write that it may have seen");
     assert!(is_valid(&EMPTY, &as_of(&key_history, &dependencies, &without)));
+
     // The read alone proves the violation, because no call wrote 8.
     let violation = &judge(&EMPTY, &calls).violations[0];
     assert_eq!(violation.operations, [6]);
@@ -217,6 +225,7 @@ fn no_guess_accuses_a_legal_history() {
             tie_percent: [0, 40][(seed / 9 % 2) as usize],
         };
         let calls = history(family, draw);
+
         let key_history = crate::tests::key_history(&EMPTY, &calls);
         let all: Vec<u32> = (0..calls.len() as u32).collect();
         let problem = Problem::new(&key_history, &all, u64::MAX);
@@ -227,6 +236,7 @@ fn no_guess_accuses_a_legal_history() {
             SearchOutcome::Illegal => false,
             SearchOutcome::Halted(_) => continue,
         };
+
         for _ in 0..4 {
             let stuck = draw.below(calls.len() as u64) as u32;
             let budget = &mut Budget::new(limits, &|| false);
@@ -239,6 +249,7 @@ fn no_guess_accuses_a_legal_history() {
             }
         }
     }
+
     println!("{tried} guesses, {accused} counterexamples, none of a legal history");
     assert!(tried > 1_000 && accused > 20);
 }
@@ -257,6 +268,7 @@ fn sound_parts_of_legal_sound_sets_are_legal() {
         let key_history = crate::tests::key_history(&EMPTY, &calls);
         let mut dependencies = CallDependencies::new(&key_history, u64::MAX);
         let mut draft = Draft::default();
+
         for round in 0..8 {
             // The property holds with and without shields for reads.
             dependencies.shields_reads = round % 2 == 1;
@@ -268,6 +280,7 @@ fn sound_parts_of_legal_sound_sets_are_legal() {
                 assert_eq!(draft.kept, alone, "seed {seed}: what came before changes nothing");
                 alone
             };
+
             let whole = drop(&dependencies.all());
             let part = drop(&whole);
             let legal = [&whole, &part]
@@ -277,6 +290,7 @@ fn sound_parts_of_legal_sound_sets_are_legal() {
             illegal += u64::from(!legal[1]);
         }
     }
+
     println!("{parts} proper parts, {illegal} illegal: none of them of a legal set");
     assert!(parts > 5_000 && illegal > 1_000);
 }
@@ -290,12 +304,14 @@ fn windows_that_share_their_past_are_those_that_do_not() {
         let family = Family { operations: 30, ..family(seed, draw) };
         let calls = history(family, draw);
         let key_history = crate::tests::key_history(&EMPTY, &calls);
+
         let mut ends: Vec<u64> =
             calls.iter().filter_map(|call| call.answer.as_ref().map(|answer| answer.end)).collect();
         ends.sort_unstable();
         let budget = &mut Budget::new(Limits::default(), &|| false);
         let Some(&first) = ends.get(ends.len() / 2) else { continue };
         let earlier_calls = EarlierCalls::before(&key_history, first, 8);
+
         for &horizon in ends.iter().filter(|end| **end >= first) {
             for most in [2, 4, 8] {
                 for shields_reads in [false, true] {
@@ -348,6 +364,7 @@ fn usual_violations_become_small() {
     ];
     let mismatch =
         [call(0, 1, Op::Write(251), Ret::Done), call(2, 3, Op::Cas(Some(251), 252), Ret::Mismatch)];
+
     let sized = |name: &str, unknown, last: &[Call<Plain>], most: usize| {
         let mut sizes: Vec<usize> = (0..12)
             .map(|seed| {
@@ -362,6 +379,7 @@ fn usual_violations_become_small() {
         assert!(sizes[sizes.len() / 2] <= most, "{name}: {sizes:?}");
         assert!(sizes[sizes.len() * 9 / 10] <= 12, "{name}: {sizes:?}");
     };
+
     sized("stale read", 3, &stale, 4);
     // An unknown delete could explain a lost write, and any unknown write could explain a failed
     // comparison.

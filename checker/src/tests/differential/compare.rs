@@ -70,6 +70,7 @@ impl VerdictCounts {
             );
             Some(verdict)
         };
+
         if calls.len() <= MOST_CALLS_FOR_ALL_ORDERS {
             agree("every order", Some(is_legal(initial, calls)));
             self.by_orders += 1;
@@ -78,9 +79,11 @@ impl VerdictCounts {
             agree("stateright", Some(stateright_says(initial, calls)));
             self.by_stateright += 1;
         }
+
         agree("the search", check_by_search(initial, calls, true));
         let mut verdict =
             agree("the search without shapes", check_by_search(initial, calls, false));
+
         let mut declined = true;
         for (by, legal) in [
             check_specialised(initial, calls),
@@ -93,13 +96,16 @@ impl VerdictCounts {
             self.decided.entry(by).or_default()[usize::from(!legal)] += 1;
             declined = false;
         }
+
         if let Some((by, legal)) = check_registers(initial, calls, AmbiguityPolicy::Guess) {
             verdict = agree(by, Some(legal));
         }
         self.declined += u64::from(declined);
+
         if calls.len() <= MOST_CALLS_FOR_ALL_ORDERS || verdict == Some(true) {
             verdict = agree("the whole check", check_whole(initial, calls));
         }
+
         match verdict {
             Some(true) => self.legal += 1,
             Some(false) => self.illegal += 1,
@@ -124,6 +130,7 @@ impl VerdictCounts {
             self.declined,
             self.undecided
         );
+
         assert!(self.legal > 0 && self.illegal > 0, "{what}: nothing was legal, or illegal");
         assert!(!self.decided.is_empty(), "{what}: no algorithm decided anything");
         for by in algorithms {
@@ -165,6 +172,7 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
     if has_touching_calls(calls) {
         return None;
     }
+
     let mut budget = Budget::new(Limits::default(), &|| false);
     let mut find =
         |certify| initial.specialised(calls, certify, &mut budget).expect("the budget is large");
@@ -172,6 +180,7 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
     let bare = find(false);
     let found = find(true);
     assert_same_kind(&bare, &found, calls);
+
     match found {
         Finding::Declined(_) => None,
         Finding::Legal { by, order } => {
@@ -183,6 +192,7 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
             let part: Vec<Call<S>> =
                 proof.iter().map(|place| calls[*place as usize].clone()).collect();
             assert_illegal(initial, &part, calls);
+
             // The counterexample includes its dependencies, so it stays illegal when other calls
             // are added.
             for beside in 0..2 {
@@ -207,16 +217,19 @@ fn check_registers<S: Spec>(
     if has_touching_calls(calls) {
         return None;
     }
+
     let key_history = key_history(initial, calls);
     let mut budget = Budget::new(Limits::default(), &|| false);
     let mut decide = |certify| {
         let found = blocks::decide_with(policy, &key_history, u64::MAX, certify, &mut budget);
         found.expect("the budget is large")
     };
+
     // Most checks do not request a legal order. The result must not depend on that.
     let bare = decide(false);
     let found = decide(true);
     assert_same_kind(&bare, &found, calls);
+
     match found {
         Finding::Declined(_) => None,
         Finding::Legal { by, order } => {
@@ -227,6 +240,7 @@ fn check_registers<S: Spec>(
             let dependencies = CallDependencies::new(&key_history, u64::MAX);
             let conflicting = dependencies.indexes_of(&conflict);
             assert_eq!(conflicting.len(), conflict.len(), "{conflict:?}");
+
             let draft = &mut Draft::default();
             let whole = dependencies.complete(&conflicting, usize::MAX, draft, &mut budget);
             assert_eq!(whole, Ok(true), "the budget is large, and there is no most");
@@ -262,6 +276,7 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
     let limits = Limits { steps: 10 * MOST_STEPS, ..Limits::default() };
     let options = Options { limits, certify: true, ..options() };
     let judgement = linearizable(initial, calls.to_vec(), &options);
+
     for order in &judgement.orders {
         let of_key = |call: &&Call<S>| order.key.is_none() || S::key(&call.op) == order.key;
         let calls: Vec<Call<S>> = calls.iter().filter(of_key).cloned().collect();
@@ -270,6 +285,7 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
         let places: Vec<u32> = places.map(|place| place as u32).collect();
         assert_order(initial, &calls, &places);
     }
+
     for violation in &judgement.violations {
         let chosen = |call: &&Call<S>| violation.operations.contains(&call.index);
         let part: Vec<Call<S>> = calls.iter().filter(chosen).cloned().collect();
@@ -278,6 +294,7 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
         let again = linearizable(initial, part, &options);
         assert_eq!(again.ruling, Verdict::Invalid, "judged again: {again:?} of {calls:#?}");
     }
+
     match judgement.ruling {
         Verdict::Valid => {
             assert_eq!(judgement.orders.len(), judgement.partitions);

@@ -18,6 +18,7 @@ fn blocks_say(calls: &[Call<Plain>]) -> Option<bool> {
     if has_touching_calls(&key_history.calls) {
         return None;
     }
+
     let mut budget = Budget::new(Limits::default(), &|| false);
     match decide(&key_history, u64::MAX, true, &mut budget).expect("the budget is large") {
         Finding::Legal { order, .. } => {
@@ -28,9 +29,11 @@ fn blocks_say(calls: &[Call<Plain>]) -> Option<bool> {
             let dependencies = CallDependencies::new(&key_history, u64::MAX);
             let conflicting = dependencies.indexes_of(&conflict);
             assert_eq!(conflicting.len(), conflict.len(), "{conflict:?}");
+
             let draft = &mut Draft::default();
             let whole = dependencies.complete(&conflicting, usize::MAX, draft, &mut budget);
             assert_eq!(whole, Ok(true), "the budget is large, and there is no most");
+
             let part: Vec<Call<Plain>> = dependencies
                 .places(&draft.kept)
                 .map(|place| key_history.calls[place as usize].clone())
@@ -73,6 +76,7 @@ fn all_histories_of_three_operations() {
     for_each_history_of_three(|calls| {
         tally.compare(blocks_say(calls), is_legal(&EMPTY, calls), calls);
     });
+
     println!("all histories of 3 operations: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 10_000);
     assert!(tally.declined < tally.count() / 7, "{tally:?}");
@@ -99,10 +103,12 @@ fn larger_histories_of_unique_values() {
                 call.op != Op::Delete && ret != Some(&Ret::Mismatch)
             });
         }
+
         let said = blocks_say(&calls);
         assert!(said.is_some() || seed % 4 == 0 || family.tie_percent > 0, "{calls:#?}");
         tally.compare(said, search_says(&calls), &calls);
     }
+
     println!("histories of up to 50 operations with unique values: {tally:?}");
     assert!(tally.legal > 300 && tally.illegal > 1_000, "{tally:?}");
 }

@@ -108,6 +108,7 @@ fn longer_histories_agree_with_the_search() {
 fn all_histories_of_four_calls_agree_with_every_order() {
     let mut menu = vec![(Op::Add(1), None), (Op::Add(1), Some(Ret::Done)), (Op::Read, None)];
     menu.extend((-1..=3).map(|value| (Op::Read, Some(Ret::Value(value)))));
+
     let mut tally = VerdictCounts::default();
     for spans in [spans(2), spans(3), spans(4)].concat() {
         for number in 0..menu.len().pow(spans.len() as u32) {
@@ -122,6 +123,7 @@ fn all_histories_of_four_calls_agree_with_every_order() {
             agree_with_oracle(&Counter(0), &calls, &mut tally);
         }
     }
+
     tally.assert_covers("four calls", 0);
 }
 
@@ -171,6 +173,7 @@ fn what_it_cannot_decide_is_declined() {
         matches!(find(&Counter(initial), calls), Finding::Declined(_))
     };
     let amount = |start, amount| call(start, start, start + 1, Op::Add(amount), Some(Ret::Done));
+
     assert!(declined(i64::MAX, &[amount(0, 1)]), "it may overflow");
     assert!(declined(0, &[amount(0, i64::MAX / 2), amount(2, 1)]), "sums of sums may overflow");
     assert!(declined(0, &[add(5, 4)]), "it ends before it starts");
@@ -258,11 +261,13 @@ fn wrong_reads_are_found_among_different_amounts() {
     let mut draw = Draw::new(7);
     for by in [-400, 400] {
         let mut calls = draw_amounts((1, 5), busy(30, 2_000), &mut draw);
+
         let read = |call: &Call<Counter>| call.op == Op::Read && call.answer.is_some();
         let place = (1_000..).find(|place| read(&calls[*place])).expect("half are reads");
         let answer = calls[place].answer.as_mut().expect("it was answered");
         let Ret::Value(value) = answer.ret else { panic!("reads show values") };
         answer.ret = Ret::Value(value + by);
+
         assert!(proof(&calls).contains(&(place as u32)), "{by}");
     }
 }

@@ -32,11 +32,13 @@ fn all_small_histories() {
         menu.push((Op::Append(element), None));
     }
     menu.extend(reads().into_iter().map(|items| (Op::Read, Some(Ret::Items(items)))));
+
     let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&List(vec![]), calls));
     every(&menu, 3, |calls| tally.ask(&List(vec![3]), calls));
     menu.truncate(9);
     every(&menu, 4, |calls| tally.ask(&List(vec![]), calls));
+
     println!("all histories of 3 and of 4 operations of a list: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 100_000);
 }
@@ -54,6 +56,7 @@ fn proofs_keep_what_their_reads_rely_on() {
     // element twice is illegal together with the element's only append.
     assert_eq!(proof(&[append(0, 1, 1), read(2, 3, &[1, 9])]), [1]);
     assert_eq!(proof(&[append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1, 2, 1])]), [0, 2]);
+
     // No list can satisfy both reads. Neither of them shows the fourth element.
     let forked = [
         append(0, 9, 1),
@@ -64,6 +67,7 @@ fn proofs_keep_what_their_reads_rely_on() {
         append(5, 6, 4),
     ];
     assert_eq!(proof(&forked), [0, 1, 2, 3, 4]);
+
     // The shortest read that shows the order of two appends is enough.
     let swapped = [
         append(0, 1, 1),
@@ -73,6 +77,7 @@ fn proofs_keep_what_their_reads_rely_on() {
         read(6, 9, &[2, 1, 3]),
     ];
     assert_eq!(proof(&swapped), [0, 1, 3]);
+
     // A stale read.
     let stale = [append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1]), read(6, 7, &[1, 2])];
     assert_eq!(proof(&stale), [0, 1, 2]);
@@ -124,6 +129,7 @@ fn proofs_of_repeated_elements_are_short() {
     // The read shows more elements than were appended before it ended.
     let early = [append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1, 2, 1]), append(6, 7, 1)];
     assert_eq!(proof(&early), [0, 2]);
+
     // An append that ended before the last read is missing from it. The first read and the append
     // of 3 are not needed.
     let missing = [
@@ -136,6 +142,7 @@ fn proofs_of_repeated_elements_are_short() {
         append(12, 13, 1),
     ];
     assert_eq!(proof(&missing), [1, 2, 4]);
+
     // An append of another element had ended, but the read does not show it.
     let other = [append(0, 1, 1), append(2, 3, 1), append(4, 5, 2), read(6, 7, &[1, 1])];
     assert_eq!(proof(&other), [0, 1, 2, 3]);
@@ -161,6 +168,7 @@ fn a_long_list_takes_steps_in_proportion() {
             calls.push(Call { index: time, process: 8, start: time, op: Op::Read, answer });
         }
     }
+
     let initial = List(vec![]);
     let mut budget = Budget::new(Limits { steps: 20 * count, ..Limits::default() }, &|| false);
     let found = initial.specialised(&calls, true, &mut budget);
@@ -209,6 +217,7 @@ fn transactions_are_checked_whole_unless_each_has_one_key() {
             &mut RandomTransactions { operations, keys: 2, filled: false },
             draw,
         );
+
         let judgement = crate::tests::judge(&nothing(), &calls);
         let legal = is_legal(&nothing(), &calls);
         assert_eq!(judgement.ruling == Verdict::Valid, legal, "seed {seed}: {calls:#?}");
@@ -217,6 +226,7 @@ fn transactions_are_checked_whole_unless_each_has_one_key() {
         split += u64::from(judgement.partitions > 1);
         declined += u64::from(matches!(find(&nothing(), &calls), Finding::Declined(_)));
     }
+
     println!(
         "{rounds} histories of transactions, {illegal} illegal, {split} split, {declined} not lists"
     );
@@ -233,11 +243,13 @@ fn a_transaction_reads_what_it_appended() {
     ];
     let mut state = nothing();
     let ret = crate::SequentialSpec::invoke(&mut state, &op);
+
     assert_eq!(ret, [vec![1], vec![]]);
     assert_eq!(state.describe_state(), "x [1, 2]");
     assert_eq!(nothing().describe_state(), "all empty");
     let text = Lists::describe(&op, Some(&ret));
     assert_eq!(text, "append 1 to x, read x → [1], read y → [], append 2 to x");
+
     assert_eq!(Lists::key(&op), None);
     assert_eq!(Lists::key(&op[..2].to_vec()), Some("x".to_owned()));
     assert_eq!(Lists::key(&vec![]), None);

@@ -25,12 +25,15 @@ fn all_small_histories() {
         menu.extend([(Op::Release(owner), Some(Ret::Done)), (Op::Release(owner), None)]);
         menu.push(token(None));
     }
+
     let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&FREE, calls));
     every(&menu, 3, |calls| tally.ask(&Lock { holder: None, token: Some(1) }, calls));
+
     menu.retain(|(op, ret)| ret.is_some() || matches!(op, Op::Release(_)));
     menu.retain(|(_, ret)| !matches!(ret, Some(Ret::Token(None))));
     every(&menu, 4, |calls| tally.ask(&FREE, calls));
+
     println!("all histories of 3 and of 4 operations of a lock: {tally:?}");
     assert!(tally.legal > 1_000 && tally.illegal > 30_000);
 }
@@ -49,6 +52,7 @@ fn all_timings_of_holds_of_three_owners() {
             every(&menu, 4, |calls| tally.ask(&FREE, calls));
         }
     }
+
     println!("all timings of two holds: {tally:?}");
     assert!(tally.legal > 3_000 && tally.illegal > 50_000);
 }
@@ -64,6 +68,7 @@ fn proof(calls: &[Call<Lock>]) -> Vec<u32> {
 fn proofs_are_whole_holds() {
     let other = [acquire(0, 1, 1, Some(1)), release(2, 3, 1)];
     let with = |calls: &[Call<Lock>]| proof(&[&other, calls].concat());
+
     // The lock was granted while it was held.
     let twice = [
         acquire(4, 5, 2, Some(2)),
@@ -72,6 +77,7 @@ fn proofs_are_whole_holds() {
         release(10, 11, 3),
     ];
     assert_eq!(with(&twice), [2, 3, 4, 5]);
+
     // Two cases: a token that is too low, and a token that is issued twice.
     let fenced = [
         acquire(4, 5, 2, Some(7)),
@@ -81,10 +87,13 @@ fn proofs_are_whole_holds() {
     ];
     assert_eq!(with(&fenced), [2, 3, 4, 5]);
     assert_eq!(with(&[acquire(4, 5, 2, Some(1))]), [0, 1, 2]);
+
     // The lock was granted again although it was never released.
     assert_eq!(with(&[acquire(4, 5, 2, Some(7)), acquire(6, 7, 3, Some(8))]), [2, 3]);
+
     // The lock was released twice.
     assert_eq!(with(&[release(4, 5, 1)]), [0, 1, 2]);
+
     // A lock without tokens was granted while it was held.
     let overlap = [acquire(0, 1, 1, None), acquire(2, 3, 2, None), release(4, 5, 1)];
     assert_eq!(proof(&overlap), [0, 1, 2]);
@@ -125,7 +134,9 @@ fn an_unknown_acquire_forbids_the_fewest_tokens() {
         assert_eq!(is_legal(&first, &calls), legal);
         legal
     };
+
     assert!(rest(3) && !rest(2), "2 was taken, or nothing could have been released");
+
     let mut full = Lock { holder: None, token: Some(i64::MAX) };
     assert_eq!(full.invoke(&Op::Acquire(1)), Ret::Refused);
     assert_eq!(full.holder, None);
@@ -142,6 +153,7 @@ fn many_holds_take_steps_in_proportion() {
             calls.push(acquire(time, time + 1, owner, tokens.then_some(2 * hold as i64)));
             calls.push(release(time + 2, time + 3, owner));
         }
+
         let mut budget = Budget::new(Limits { steps: 10 * count, ..Limits::default() }, &|| false);
         let found = FREE.specialised(&calls, true, &mut budget);
         assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));

@@ -116,6 +116,7 @@ fn all_histories_of_four_calls_agree_with_every_order() {
         menu.push((Op::Enqueue(item), Some(Ret::Done)));
         menu.push((Op::Dequeue, Some(Ret::Item(Some(item)))));
     }
+
     let mut tally = VerdictCounts::default();
     for spans in [spans(2), spans(3), spans(4)].concat() {
         for number in 0..menu.len().pow(spans.len() as u32) {
@@ -130,6 +131,7 @@ fn all_histories_of_four_calls_agree_with_every_order() {
             agree_with_oracle(&EMPTY, &calls, &mut tally);
         }
     }
+
     tally.assert_covers("four calls", 5);
 }
 
@@ -145,6 +147,7 @@ fn large_histories_have_orders_that_replay() {
                 calls
                     .retain(|call| call.answer.as_ref().is_none_or(|is| is.ret != Ret::Item(None)));
             }
+
             let found = find(&EMPTY, &calls);
             let Finding::Legal { order, .. } = found else { panic!("{clients}: {found:?}") };
             assert_order(&EMPTY, &calls, &order);
@@ -164,10 +167,12 @@ fn proof(calls: &[Call<Plain>]) -> Vec<u32> {
 fn proofs_are_the_pattern() {
     let noise = [enqueue(1, 2, 90), dequeue(3, 4, Some(90))];
     let with = |calls: &[Call<Plain>]| proof(&[&noise, calls].concat());
+
     assert_eq!(with(&[dequeue(10, 11, Some(5))]), [2], "nobody enqueued it");
     let twice = [enqueue(10, 11, 5), dequeue(12, 13, Some(5)), dequeue(14, 15, Some(5))];
     assert_eq!(with(&twice), [2, 3, 4]);
     assert_eq!(with(&[dequeue(10, 11, Some(5)), enqueue(12, 13, 5)]), [2, 3], "before");
+
     let overtaken = [
         enqueue(10, 11, 5),
         enqueue(12, 13, 6),
@@ -176,6 +181,7 @@ fn proofs_are_the_pattern() {
     ];
     assert_eq!(with(&overtaken), [2, 3, 4, 5]);
     assert_eq!(with(&overtaken[..3]), [2, 3, 4], "one was lost");
+
     let chain = [
         enqueue(10, 11, 5),
         dequeue(12, 40, None),
@@ -215,6 +221,7 @@ fn unknown_dequeues_are_counted() {
         lost(12, Op::Dequeue),
     ];
     assert_eq!(proof(&calls), [0, 1, 2, 3, 4, 5, 6]);
+
     calls.insert(0, lost(0, Op::Dequeue));
     let Finding::Legal { order, .. } = find(&EMPTY, &calls) else { panic!("three are enough") };
     assert_order(&EMPTY, &calls, &order);
@@ -227,9 +234,11 @@ fn an_unknown_dequeue_that_starts_too_late_explains_no_loss() {
     let overtaken = [enqueue(0, 1, 1), enqueue(2, 3, 2), dequeue(4, 5, Some(2))];
     let with = |unknown| [&overtaken[..], &[lost(unknown, Op::Dequeue)]].concat();
     assert_eq!(proof(&with(6)), [0, 1, 2]);
+
     // If no order is asked for, the attempt to build one cannot reveal a wrong assignment.
     let found = EMPTY.specialised(&with(6), false, &mut Budget::new(Limits::default(), &|| false));
     assert!(matches!(found, Ok(Finding::Illegal { .. })), "{found:?}");
+
     let found = find(&EMPTY, &with(5));
     let Finding::Legal { order, .. } = found else { panic!("in time: {found:?}") };
     assert_order(&EMPTY, &with(5), &order);
@@ -263,6 +272,7 @@ fn shapes_say_what_the_queue_does() {
         Some(Ret::Item(Some(1))),
         Some(Ret::Items(vec![2, 1])),
     ];
+
     for (state, ret) in states.iter().flat_map(|state| rets.iter().map(move |ret| (state, ret))) {
         for op in [Op::Enqueue(7), Op::Dequeue, Op::Drain] {
             let shape = Plain::shape(&op, ret.as_ref());

@@ -39,6 +39,7 @@ fn lists_of_few_elements_are_decided() {
         let old = reads[reads.len() / 2 - 200];
         let late = reads[reads.len() / 2];
         assert_eq!(judge(&List(vec![]), calls.clone()).ruling, Verdict::Valid, "{elements}");
+
         // Test a stale read, and a read that has lost its last 101 elements.
         for loses in [false, true] {
             let mut calls = calls.clone();
@@ -51,6 +52,7 @@ fn lists_of_few_elements_are_decided() {
             if let (Some(answer), Some(shown)) = (&mut calls[late].answer, shown) {
                 answer.ret = shown.ret;
             }
+
             let judgement = judge(&List(vec![]), calls);
             assert_eq!(judgement.ruling, Verdict::Invalid, "{elements}: {judgement:?}");
             println!("{elements}: {} operations", judgement.violations[0].operations.len());
@@ -113,9 +115,11 @@ fn stale_reads_beside_writes_are_proven() {
         }
     };
     let wrong = &|_: &string::Op, _: &mut Draw| unreachable!("no answer is wrong");
+
     for seed in [0, 2, 5] {
         let of = Calls { operation, wrong };
         let mut calls = simulate(&Text::default(), &of, FAMILY, &mut Draw::new(seed));
+
         let is_long =
             |ret: &string::Ret| matches!(ret, string::Ret::Value(text) if text.len() > 50);
         let reads = answers(&calls, is_long);
@@ -125,6 +129,7 @@ fn stale_reads_beside_writes_are_proven() {
         if let (Some(answer), Some(old)) = (&mut calls[late].answer, old) {
             answer.ret = old.ret;
         }
+
         let judgement = judge(&Text::default(), calls);
         assert_eq!(judgement.ruling, Verdict::Invalid, "seed {seed}: {judgement:?}");
         println!("{} operations", judgement.violations[0].operations.len());
@@ -144,6 +149,7 @@ fn strings_of_few_texts_beside_writes_are_decided() {
                 _ => string::Op::Read,
             }
         };
+
         let wrong = &|_: &string::Op, _: &mut Draw| unreachable!("no answer is wrong");
         let of = Calls { operation, wrong };
         let calls = simulate(&Text::default(), &of, FAMILY, &mut Draw::new(count));

@@ -46,10 +46,12 @@ fn all_small_histories() {
     for shown in [&[] as &[u8], &[1], &[2], &[1, 2]] {
         menu.push((Op::Read, Some(items(shown))));
     }
+
     let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&empty(), calls));
     every(&menu, 3, |calls| tally.ask(&Set(of(&[1])), calls));
     every(&menu, 4, |calls| tally.ask(&empty(), calls));
+
     println!("all histories of 3 and of 4 operations of a set: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 100_000);
 }
@@ -65,6 +67,7 @@ fn proof(calls: &[Call<Small>]) -> Vec<u32> {
 fn proofs_keep_what_their_reads_rely_on() {
     // A read of an element that was never added is illegal on its own.
     assert_eq!(proof(&[add(0, 1, 1), read(2, 3, &[1, 9]), add(4, 5, 2)]), [1]);
+
     // The two reads show different elements. The fourth add is in neither read.
     let halves = [
         add(0, 9, 1),
@@ -75,16 +78,20 @@ fn proofs_keep_what_their_reads_rely_on() {
         add(5, 6, 4),
     ];
     assert_eq!(proof(&halves), [0, 1, 2, 3, 4]);
+
     // This is the same history, but the larger read ends first.
     let sizes = [add(0, 9, 1), add(1, 9, 2), add(2, 9, 3), read(3, 7, &[2, 3]), read(4, 8, &[1])];
     assert_eq!(proof(&sizes), [0, 1, 2, 3, 4]);
+
     // The read misses the element of a completed add. It shows another element, so the add of that
     // element is in the counterexample too.
     let lost = [add(0, 1, 1), add(2, 3, 2), read(4, 5, &[2]), add(6, 7, 3)];
     assert_eq!(proof(&lost), [0, 1, 2]);
+
     // A read shows the later of two adds but not the earlier one. The read is open during both.
     let swapped = [read(0, 9, &[2]), add(1, 2, 1), add(3, 4, 2), add(5, 6, 3)];
     assert_eq!(proof(&swapped), [0, 1, 2]);
+
     // Of two conflicts, the earlier one is reported.
     let two = [add(0, 1, 1), read(2, 3, &[]), add(4, 5, 2), read(6, 7, &[1])];
     assert_eq!(proof(&two), [0, 1]);
@@ -99,12 +106,14 @@ fn a_large_set_takes_steps_in_proportion() {
         let answer = Some(Answer { end: start + 1, ret });
         calls.push(Call { index: start, process: start % 7, start, op, answer });
     };
+
     for element in 0..count {
         push(Op::Add(element), Ret::Done);
         if (element + 1) % (count / 20) == 0 {
             push(Op::Read, Ret::Items((0..=element).collect()));
         }
     }
+
     let initial = Set(BTreeSet::new());
     let work = count + 20 * count;
     let mut budget = Budget::new(Limits { steps: 3 * work, ..Limits::default() }, &|| false);
@@ -140,6 +149,7 @@ fn element_by_element_is_the_same() {
         let mut members = Members;
         let initial = Set(if seed % 2 == 0 { of(&[1]) } else { of(&[]) });
         let whole = history(&initial, family, &mut members, draw);
+
         let legal = is_legal(&initial, &whole);
         let split = [1, 2].map(|element| {
             let calls: Vec<_> = whole.iter().filter_map(|call| on_element(call, element)).collect();
@@ -148,6 +158,7 @@ fn element_by_element_is_the_same() {
         assert_eq!(split == [true, true], legal, "seed {seed}: {whole:#?}");
         illegal += u64::from(!legal);
     }
+
     println!("10000 histories of a set element by element, {illegal} illegal");
     assert!(illegal > 1_000 && illegal < 9_000);
 }
@@ -209,6 +220,7 @@ fn proofs_of_sets_that_shrink_keep_what_they_rely_on() {
     // for the counterexample.
     let removed = [add(0, 1, 1), remove(2, 3, 1), add(4, 5, 2), contains(6, 7, 1, true)];
     assert_eq!(proof(&removed), [1, 3]);
+
     // The counterexample contains all calls on the removed element that the reads could have
     // observed, and one add of the other element.
     let stale = [
@@ -220,6 +232,7 @@ fn proofs_of_sets_that_shrink_keep_what_they_rely_on() {
         remove(10, 11, 2),
     ];
     assert_eq!(proof(&stale), [1, 3, 4]);
+
     // No call can have removed the element, so its add and the last read are enough.
     let vanished = [add(0, 1, 1), remove(2, 3, 2), read(4, 5, &[1]), read(6, 7, &[])];
     assert_eq!(proof(&vanished), [0, 3]);
@@ -230,6 +243,7 @@ fn a_call_of_unknown_outcome_changes_an_element_once() {
     let lost = |start, op| Call { answer: None, ..call(start, start, op, Ret::Done) };
     let once = [lost(0, Op::Add(1)), read(2, 3, &[1]), remove(4, 5, 1), read(6, 7, &[])];
     assert!(matches!(find(&empty(), &once), Finding::Legal { order, .. } if order == [0, 1, 2, 3]));
+
     let twice = [&once[..], &[read(8, 9, &[1])]].concat();
     assert!(!matches!(find(&empty(), &twice), Finding::Legal { .. }));
     assert_eq!(crate::tests::judge(&empty(), &twice).ruling, Verdict::Invalid);
@@ -258,6 +272,7 @@ fn busy_sets_are_decided() {
     let mut legal = 0;
     let mut illegal = 0;
     let mut declined = 0;
+
     for elements in [4, 50, 150, 1_000] {
         for (seed, shares) in (0..).zip([[40, 20, 20], [30, 30, 0], [45, 5, 45]]) {
             let clients = if seed == 1 { 10 } else { 100 };
@@ -272,6 +287,7 @@ fn busy_sets_are_decided() {
                 Finding::Declined(_) => declined += 1,
                 Finding::Illegal { .. } => panic!("{elements} elements, seed {seed}"),
             }
+
             let read = |call: &Call<Set<u64>>| match call.answer.as_ref().map(|answer| &answer.ret)
             {
                 Some(ret @ Ret::Items(_)) => Some(ret.clone()),
@@ -283,6 +299,7 @@ fn busy_sets_are_decided() {
             if elements < 50 || answer.ret == old {
                 continue;
             }
+
             answer.ret = old;
             match find(&initial, &calls) {
                 Finding::Legal { .. } => panic!("{elements} elements, seed {seed}"),
@@ -297,6 +314,7 @@ fn busy_sets_are_decided() {
             }
         }
     }
+
     println!("busy sets: {legal} legal, {illegal} illegal, {declined} declined");
     assert!(legal >= 11 && illegal >= 8, "{legal} legal, {illegal} illegal, {declined} declined");
 }

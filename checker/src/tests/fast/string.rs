@@ -33,11 +33,13 @@ fn all_small_histories() {
     }
     let shown = ["", "a", "w", "ab", "ba", "wa", "aa", "aw", "x"];
     menu.extend(shown.map(|string| (Op::Read, Some(Ret::Value(string.to_owned())))));
+
     let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&empty(), calls));
     // Also test histories of four operations, with fewer different operations.
     let few: Vec<Item<Text>> = [0, 1, 3, 5, 9, 10, 11, 13].map(|kind| menu[kind].clone()).into();
     every(&few, 4, |calls| tally.ask(&empty(), calls));
+
     println!("all histories of 3 and of 4 operations of a string: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 100_000, "{tally:?}");
 }
@@ -54,13 +56,16 @@ fn proofs_keep_what_their_reads_rely_on() {
     // The read shows a text that no call writes or appends.
     let unknown = [append(0, 1, "a"), append(2, 3, "b"), append(4, 5, "c"), read(6, 7, "a?b")];
     assert_eq!(proof(&unknown), [0, 3]);
+
     // Two cases: a read that shows a text twice, and a read that shows a written text in the middle
     // of the string.
     assert_eq!(proof(&[append(0, 1, "a"), append(2, 3, "b"), read(4, 5, "aa")]), [0, 2]);
     assert_eq!(proof(&[write(0, 1, "w"), append(2, 3, "a"), read(4, 5, "aw")]), [0, 1, 2]);
+
     // The read depends on the write that emptied the string.
     let emptied = [write(0, 1, "w"), write(2, 3, ""), append(4, 5, "a"), read(6, 7, "aa")];
     assert_eq!(proof(&emptied), [1, 2, 3]);
+
     // No string can satisfy both reads.
     let forked = [
         append(0, 9, "a"),
@@ -71,6 +76,7 @@ fn proofs_keep_what_their_reads_rely_on() {
         append(5, 6, "d"),
     ];
     assert_eq!(proof(&forked), [0, 1, 2, 3, 4]);
+
     // The shortest read that shows the order of two appends is enough.
     let swapped = [
         append(0, 1, "a"),
@@ -80,6 +86,7 @@ fn proofs_keep_what_their_reads_rely_on() {
         read(6, 9, "bac"),
     ];
     assert_eq!(proof(&swapped), [0, 1, 3]);
+
     // An unobserved append is ordered in real time between two observed appends.
     let between = [append(0, 1, "a"), append(2, 3, "b"), append(4, 5, "c"), read(6, 7, "ac")];
     assert_eq!(proof(&between), [0, 1, 2, 3]);
@@ -123,6 +130,7 @@ fn repeated_texts_are_told_apart_by_time() {
         assert!(matches!(find(&empty(), &with(right)), Finding::Legal { .. }), "{right}");
         assert_eq!(proof(&with(wrong)), why, "{wrong}");
     }
+
     // The read shows the write. If it showed the append of `a`, the string would also contain the
     // text before that append.
     let written = [append(0, 1, "b"), write(2, 9, "a"), append(3, 9, "a"), read(4, 9, "a")];
@@ -142,8 +150,10 @@ fn strings_that_only_grow_are_decided() {
             assert!(is_legal(&empty(), &calls), "seed {seed}: {calls:#?}");
         }
     }
+
     println!("60000 histories of appends of few texts: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 3_000 && tally.declined == 0, "{tally:?}");
+
     // Two cases: a read that ends in the middle of a text, and two reads that no string can satisfy
     // together.
     let within = [append(0, 1, "ab"), append(2, 3, "ab"), read(4, 5, "aba")];
@@ -184,9 +194,11 @@ fn proofs_of_nested_texts_say_what_is_wrong() {
     // The last read shows less than an earlier read that had already ended.
     let stale = [append(0, 1, "a"), append(2, 9, "ab"), read(3, 4, "aab"), read(5, 6, "a")];
     assert_eq!(proof(&stale), [0, 1, 2, 3]);
+
     // Both appends had ended, but the string is too short to contain both.
     let short = [append(0, 1, "a"), append(2, 3, "ab"), append(4, 9, "b"), read(5, 6, "ab")];
     assert_eq!(proof(&short), [0, 1, 3]);
+
     // The read shows more text than was appended before it ended.
     let long = [append(0, 1, "a"), append(2, 9, "ab"), read(3, 4, "aaba"), append(5, 6, "a")];
     assert_eq!(proof(&long), [0, 1, 2]);
@@ -208,11 +220,13 @@ fn states_that_come_again_are_made_again() {
     ];
     let written =
         [write(0, 1, "a"), read(2, 3, "a"), write(4, 5, ""), append(6, 7, "a"), read(8, 9, "a")];
+
     for calls in [&emptied[..], &rewritten, &written] {
         let found = find(&empty(), calls);
         assert!(!matches!(found, Finding::Illegal { .. }), "{found:?} of {calls:#?}");
         assert_eq!(crate::tests::judge(&empty(), calls).ruling, Verdict::Valid);
     }
+
     // The same holds for a history that is too long for the confirming search.
     let mut calls = rewritten.to_vec();
     let mut string = "wa".to_owned();
@@ -264,6 +278,7 @@ fn unexplained_reads_are_wrong_in_every_order() {
             );
         }
     }
+
     println!("{illegal} illegal histories of few texts, {found} with an unexplained read");
     assert!(found * 2 > illegal);
 }
@@ -325,6 +340,7 @@ fn a_long_string_takes_steps_in_proportion() {
             calls.push(read(start + 2, start + 3, &string));
         }
     }
+
     let mut budget = Budget::new(Limits { steps: 40 * count, ..Limits::default() }, &|| false);
     let found = empty().specialised(&calls, true, &mut budget);
     assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));
@@ -353,6 +369,7 @@ fn orders_of_repeated_texts_are_found() {
         if calls.iter().all(|call| !matches!(call.op, Op::Write(_))) {
             continue;
         }
+
         let mut budget = Budget::new(Limits::default(), &|| false);
         let order = repeated::find(&calls, &mut budget).expect("the budget is enough");
         let is_legal = is_legal(&empty(), &calls);
@@ -360,6 +377,7 @@ fn orders_of_repeated_texts_are_found() {
         legal += u64::from(is_legal);
         found += u64::from(order.is_some());
     }
+
     println!("{legal} legal histories of few texts, {found} of them put in order");
     assert!(legal > 4_000 && found * 1_000 >= legal * 990);
 }

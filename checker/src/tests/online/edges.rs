@@ -29,18 +29,23 @@ fn push_all(checker: &mut Checker<Kv>, notices: impl IntoIterator<Item = Notice<
 
 #[test]
 fn a_retired_key_is_decided_when_its_last_call_ends_and_then_dropped() {
+    // A read of 1 is legal. No call wrote 2.
     for (value, violations) in [(1, 0), (2, 1)] {
         let mut it = checker();
         push_all(&mut it, [start(1, 1, "a", Op::Write(1)), start(2, 2, "a", Op::Read)]);
         push_all(&mut it, [start(3, 3, "a", Op::Write(5)), end(1, 4, Ret::Done), retire("a")]);
         assert_eq!((it.held().keys, it.held().open), (1, 2));
+
         let refused = it.push(start(4, 5, "a", Op::Read));
         assert_eq!(refused, Err(Refusal::Retired { key: "a".to_owned() }), "it still lives");
+
         push_all(&mut it, [Notice::Unknown { process: 3 }, end(2, 6, Ret::Value(Some(value)))]);
         assert_eq!(it.held(), Held::default());
         assert_eq!(it.violation().is_some(), violations == 1, "nothing but its end told it so");
+
         let refused = it.push(start(4, 7, "a", Op::Read));
         assert_eq!(refused, Err(Refusal::Retired { key: "a".to_owned() }), "it is remembered");
+
         push_all(&mut it, [start(4, 7, "b", Op::Read), end(4, 8, Ret::Value(None))]);
         let summary = it.finish();
         assert_eq!((summary.keys, summary.valid), (2, 2 - violations));
@@ -53,8 +58,10 @@ fn a_quiet_key_is_decided_when_time_has_passed() {
     push_all(&mut it, [start(1, 1, "a", Op::Read), end(1, 4, Ret::Value(Some(7)))]);
     push_all(&mut it, [Notice::Wait { time: 4 }]);
     assert_eq!(it.violation(), None, "a write of 7 may still start at 4");
+
     push_all(&mut it, [Notice::Wait { time: 5 }]);
     assert!(it.violation().is_some());
+
     let backwards = it.push(Notice::Wait { time: 4 });
     assert_eq!(backwards, Err(Refusal::Backwards { now: 5, time: 4 }));
 }
@@ -66,6 +73,7 @@ fn a_key_without_open_calls_is_dropped_at_once_and_twice_is_once_too_often() {
         &mut it,
         [start(1, 1, "a", Op::Write(1)), end(1, 2, Ret::Done), retire("a"), retire("b")],
     );
+
     assert_eq!(it.held(), Held::default());
     for key in ["a", "b"] {
         assert_eq!(it.push(retire(key)), Err(Refusal::Retired { key: key.to_owned() }));
@@ -77,19 +85,24 @@ fn what_cannot_be_is_refused_and_leaves_no_trace() {
     let mut it = checker();
     push_all(&mut it, [start(1, 5, "a", Op::Write(1))]);
     let refusals = [
+        // The time is already 5.
         (start(2, 4, "b", Op::Read), Refusal::Backwards { now: 5, time: 4 }),
         (end(1, 4, Ret::Done), Refusal::Backwards { now: 5, time: 4 }),
+        // Process 1 has an open call.
         (start(1, 6, "b", Op::Read), Refusal::Busy { process: 1 }),
+        // Process 2 has no open call.
         (end(2, 6, Ret::Done), Refusal::Idle { process: 2 }),
         (Notice::Fail { process: 2 }, Refusal::Idle { process: 2 }),
         (Notice::Unknown { process: 2 }, Refusal::Idle { process: 2 }),
     ];
+
     let before = it.held();
     for (notice, refusal) in refusals {
         assert_eq!(it.push(notice), Err(refusal.clone()));
         assert!(!refusal.to_string().is_empty());
         assert_eq!(it.held(), before, "{refusal}");
     }
+
     // The refused events must not have advanced the time, or this event would be refused too.
     push_all(&mut it, [start(2, 5, "b", Op::Read), Notice::Unknown { process: 1 }]);
     assert_eq!(it.push(start(1, 7, "b", Op::Read)), Err(Refusal::Gone { process: 1 }));
@@ -140,6 +153,7 @@ fn a_key_of_which_the_spec_panics_is_undecided() {
     for notice in [write, Notice::Return { process: 1, time: 2, ret: Ret::Done }] {
         assert_eq!(it.push(notice), Ok(()));
     }
+
     let summary = it.finish();
     assert_eq!((summary.ruling, summary.valid), (Verdict::Unknown, 0));
     assert_eq!(summary.undecided[0].reason, "the spec panicked");
@@ -166,11 +180,13 @@ fn a_key_that_needs_too_much_is_undecided_and_holds_nothing() {
         // The time to reach a memory limit grows with the square of the limit.
         (Limits { bytes: 1 << 17, ..Limits::default() }, "it needs more than is left of"),
     ];
+
     for (limits, reason) in cases {
         let mut it = Checker::new(WithoutShapes(Keyed(EMPTY)), limits);
         for notice in endless("a") {
             assert_eq!(it.push(notice), Ok(()));
         }
+
         assert_eq!((it.held().bytes, it.held().configurations), (0, 0));
         let summary = it.finish();
         assert_eq!((summary.ruling, summary.valid), (Verdict::Unknown, 0));
@@ -185,10 +201,13 @@ fn others_go_on_when_one_key_is_undecided() {
         let op = Op::Write(time as u8);
         push_all(&mut it, [start(1, 2 * time, "a", op), end(1, 2 * time + 1, Ret::Done)]);
     }
+
     let bytes = it.held().bytes;
     assert_eq!(bytes, 0, "it is undecided and was dropped");
+
     push_all(&mut it, [start(1, 90, "b", Op::Read), end(1, 91, Ret::Value(Some(7))), retire("b")]);
     assert_eq!(it.violation().and_then(|found| found.key.as_deref()), Some("b"));
+
     let summary = it.finish();
     assert_eq!((summary.ruling, summary.keys, summary.valid), (Verdict::Invalid, 2, 0));
     assert_eq!(summary.undecided[0].key.as_deref(), Some("a"));
@@ -199,6 +218,7 @@ fn what_is_held_does_not_grow_with_the_history() {
     let mut it = checker();
     let mut most = Held::default();
     let mut process = 0;
+
     for round in 0..20_000_u64 {
         let value = (round % 200) as u8;
         let time = 10 * round;
@@ -211,12 +231,14 @@ fn what_is_held_does_not_grow_with_the_history() {
             }
             _ => push_all(&mut it, [end(process, time + 2, Ret::Done)]),
         }
+
         push_all(&mut it, [start(process, time + 4, "a", Op::Read)]);
         push_all(&mut it, [end(process, time + 6, Ret::Value(Some(value)))]);
         let held = it.held();
         most.bytes = most.bytes.max(held.bytes);
         most.configurations = most.configurations.max(held.configurations);
     }
+
     assert!(most.bytes < 4_000 && most.configurations <= 2, "{most:?}");
     assert_eq!(it.finish().ruling, Verdict::Valid);
 }

@@ -31,6 +31,7 @@ fn event_order<S: SequentialSpec>(calls: &[Call<S>], draw: &mut Draw) -> Vec<Eve
             processes.push((call.process, Vec::new()));
             processes.len() - 1
         });
+
         let events = &mut processes[known].1;
         events.push((call.start, Event::Start(place)));
         match &call.answer {
@@ -41,6 +42,7 @@ fn event_order<S: SequentialSpec>(calls: &[Call<S>], draw: &mut Draw) -> Vec<Eve
             None => {}
         }
     }
+
     let mut next = vec![0; processes.len()];
     let mut order = Vec::new();
     loop {
@@ -119,8 +121,10 @@ fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
             if let Some(violation) = checker.violation() {
                 assert!(!legal, "too early, seed {seed}, {violation:?}: {seen:?} {calls:#?}");
             }
+
             let said = checker.finish().ruling == Verdict::Valid;
             assert_eq!(said, legal, "seed {seed}: {seen:?} {calls:#?}");
+
             let said =
                 run_checker(&WithoutShapes(EMPTY), &without_shapes(&calls), seen).finish().ruling
                     == Verdict::Valid;
@@ -129,6 +133,7 @@ fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
             illegal += usize::from(!legal);
         }
     }
+
     println!("{prefixes} prefixes, {illegal} illegal: all agree with every order");
     assert!(illegal > 700);
 }
@@ -143,6 +148,7 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
         let calls = history(family(seed, draw, 60), draw);
         let order = event_order(&calls, draw);
         let legal = super::is_valid(&EMPTY, &calls);
+
         let mut checker = Checker::new(EMPTY, Limits::default());
         for (count, next) in (1..).zip(&order) {
             let knew = checker.violation().is_some();
@@ -152,6 +158,7 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
             {
                 checker.push(Notice::Wait { time: *time }).expect("it can be");
             }
+
             checker.push(notice).expect("it can be");
             if checker.violation().is_some() && !knew {
                 let so_far = known_calls(&calls, &order[..count]);
@@ -159,11 +166,13 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
                 early += usize::from(count < order.len());
             }
         }
+
         let summary = checker.finish();
         assert_eq!(summary.ruling == Verdict::Valid, legal, "seed {seed}: {calls:#?}");
         assert!(summary.undecided.is_empty());
         illegal += usize::from(!legal);
     }
+
     println!("{rounds} histories, {illegal} illegal, {early} of them said so before the end");
     assert!(illegal > 500 && early > illegal / 2);
 }
@@ -191,11 +200,13 @@ fn the_same_keys_are_violated_as_offline() {
         for key in 0..1 + draw.below(4) {
             calls.extend(on_key(key, history(family(seed + key, draw, 30), draw)));
         }
+
         let order = event_order(&calls, draw);
         let judgement = judge(&Keyed(EMPTY), &calls);
         let mut offline: Vec<_> = judgement.violations.into_iter().map(|found| found.key).collect();
         let summary = run_checker(&Keyed(EMPTY), &calls, &order).finish();
         let mut online: Vec<_> = summary.violations.iter().map(|found| found.key.clone()).collect();
+
         offline.sort();
         online.sort();
         assert_eq!(online, offline, "seed {seed}: {calls:#?}");
@@ -205,6 +216,7 @@ fn the_same_keys_are_violated_as_offline() {
         );
         illegal += online.len();
     }
+
     assert!(illegal > 300);
 }
 
@@ -215,6 +227,7 @@ fn what_did_not_happen_leaves_no_trace() {
         let calls = history(family(seed, draw, 30), draw);
         let order = event_order(&calls, draw);
         let plain = run_checker(&EMPTY, &calls, &order).finish();
+
         let mut checker = Checker::new(EMPTY, Limits::default());
         // Add writes that are open for a while and then fail.
         let mut time = 0;
@@ -225,21 +238,25 @@ fn what_did_not_happen_leaves_no_trace() {
                 time = *at;
             }
             checker.push(event).expect("it can be");
+
             if draw.percent(30) {
                 let process = 10_000 + draw.below(3);
                 let op = Op::Write(99);
                 let refused = checker.push(Notice::Invoke { index: 0, process, time, op });
                 failing.extend(refused.is_ok().then_some(process));
             }
+
             if draw.percent(30)
                 && let Some(process) = failing.pop()
             {
                 checker.push(Notice::Fail { process }).expect("it is open");
             }
         }
+
         for process in failing {
             checker.push(Notice::Fail { process }).expect("it is open");
         }
+
         assert_eq!(checker.finish(), plain);
     }
 }

@@ -25,6 +25,7 @@ fn random_history(seed: u64) -> Vec<Operation> {
     let mut clients = Vec::from_iter((0..2 + draw.below(3) as u32).map(|session| (session, 0)));
     let mut history = Vec::<Operation>::new();
     let mut time = 0;
+
     for number in 1..=count {
         let client = draw.below(clients.len() as u64) as usize;
         let (session, free) = clients[client];
@@ -34,11 +35,14 @@ fn random_history(seed: u64) -> Vec<Operation> {
         let is_answered = !is_write || draw.percent(85);
         let end = is_answered.then_some(time + duration);
         clients[client] = end.map_or((4 + number, time), |end| (session, end));
+
         let mut operation = Operation::new(session, draw.below(keys) as u32, time, end);
         operation.write = is_write.then(|| if repeats { draw.below(3) as u32 } else { number });
         operation.is_final = !is_write && number + 3 > count && draw.percent(25);
         history.push(operation);
     }
+
+    // Most reads return an earlier write or the initial value. A few return a later or unwritten value.
     for at in 0..history.len() {
         let known = if draw.percent(7) { &history[..] } else { &history[..at] };
         let on_key = known.iter().filter(|operation| operation.key == history[at].key);
@@ -48,6 +52,7 @@ fn random_history(seed: u64) -> Vec<Operation> {
         let reads = history[at].write.is_none() || draw.percent(15);
         history[at].read = reads.then(|| values[draw.below(values.len() as u64) as usize]);
     }
+
     // Some histories get refusals, and others end in several final reads.
     for (number, operation) in
         (1..).zip(&mut history).filter(|(_, operation)| operation.write.is_none())
@@ -80,6 +85,7 @@ fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
             assert!(is_true, "{step:?} in {proof:?}");
         }
     }
+
     let alone = Vec::from_iter(proof.operations.iter().map(|index| history[*index as usize]));
     let again = anomaly(&alone, model).unwrap_or_else(|| panic!("{model:?} {proof:?} {alone:#?}"));
     let is_unwritten = |anomaly: &Anomaly| anomaly.kind == AnomalyKind::Unwritten;
@@ -94,6 +100,7 @@ fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
 fn every_model_agrees_with_its_definition() {
     let count = std::env::var("ORACLE_HISTORIES").map_or(6000, |count| count.parse().unwrap());
     let mut separated = BTreeSet::new();
+
     for seed in 0..count {
         let history = random_history(seed);
         let worlds = worlds(&history);
@@ -105,6 +112,7 @@ fn every_model_agrees_with_its_definition() {
         };
         let (kept, broken): (Vec<Model>, Vec<Model>) = Model::ALL.iter().copied().partition(holds);
         separated.extend(kept.iter().flat_map(|kept| broken.iter().map(|broken| (*kept, *broken))));
+
         let is_causal = |world: &World| {
             !world.has_lost_write(Model::Causal)
                 && (world.is_causal_memory() || world.is_causally_convergent())
@@ -113,6 +121,8 @@ fn every_model_agrees_with_its_definition() {
         assert!(kept.contains(&Model::Pram) || !worlds.iter().any(World::is_pipelined), "{seed}");
         assert!(broken.is_empty() || !worlds.iter().any(World::is_linearizable), "{seed}");
     }
+
+    // A model implies another exactly if no history kept the first and broke the second.
     for pair in Model::ALL.iter().flat_map(|model| Model::ALL.iter().map(|other| (*model, *other)))
     {
         assert_ne!(pair.0.implies(pair.1), separated.contains(&pair), "{pair:?}");
@@ -128,6 +138,7 @@ fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
                 operation.read = None;
             }
         }
+
         let expected = (0..).zip(&history).filter_map(|(at, read)| {
             let writes = history
                 .iter()
@@ -139,6 +150,7 @@ fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
             let missed = writes.filter(|write| since < Some(write.start) && write.end < read.start);
             Some((at, missed.clone().map(|write| write.end).min()?, missed.count() as u32))
         });
+
         let stale = stale_reads(&history);
         let found = stale
             .iter()
@@ -146,6 +158,7 @@ fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
         assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{history:#?}");
         most = stale.iter().map(|stale| stale.versions).fold(most, u32::max);
     }
+
     assert!(most > 2);
 }
 
@@ -171,6 +184,7 @@ fn simulated(
 #[test]
 fn each_simulated_store_keeps_its_model_and_no_stronger_one() {
     use Model::*;
+    // For each design: a model that it breaks, and the number of keys.
     let broken = [
         (ReadAfterWrite, 5),
         (OrderedSequential, 200),
@@ -178,6 +192,7 @@ fn each_simulated_store_keeps_its_model_and_no_stronger_one() {
         (Sequential, 5),
         (Causal, 30),
     ];
+
     for ((design, name), (broken, keys)) in DESIGNS.into_iter().zip(broken) {
         for seed in 0..3 {
             let history = simulated(design, 20_000, 9, keys, seed);
@@ -185,6 +200,7 @@ fn each_simulated_store_keeps_its_model_and_no_stronger_one() {
             for model in Model::ALL.iter().filter(|model| own.implies(**model)) {
                 assert_eq!(anomaly(&history, *model), None, "{design:?} {model:?} {seed}");
             }
+
             let proof = anomaly(&history, broken).unwrap_or_else(|| panic!("{design:?} {seed}"));
             assert_is_proof(&history, broken, &proof);
             assert!(proof.operations.len() <= 12, "{design:?} {seed} {proof:?}");
@@ -234,6 +250,7 @@ fn ambiguous_forms(history: &[Operation]) -> [Vec<Operation>; 3] {
 
 #[test]
 fn ambiguous_reads_need_a_bounded_number_of_steps_each() {
+    // The last column says how many of the ambiguous forms are checked.
     for (design, model, forms) in [
         (Design::Log, Model::Causal, 3),
         (Design::Log, Model::OrderedSequential, 3),
@@ -258,6 +275,8 @@ fn one_wrong_read_is_found_among_thousands_of_candidates() {
     let at = |time: u32| Operation::new(0, 0, time.into(), Some(time.into()));
     let pair = |n: u32| [at(2 * n).writing(n % 3), at(2 * n + 1).reading(n % 3)];
     let mut history = Vec::from_iter((0..5000).flat_map(pair));
+
+    // The read follows a write of 0. So it can neither return 1, nor be refused because it expected 0.
     for (read, refused) in [(Some(1), None), (None, Some(0))] {
         history[9001].read = read;
         history[9001].refused = refused;

@@ -20,6 +20,7 @@ type Relation = Vec<Vec<bool>>;
 /// Returns all choices in which no event causes itself.
 pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
     let mut worlds = vec![Vec::<Event>::new()];
+    // An operation of unknown outcome may or may not have happened.
     for (at, &of) in history.iter().enumerate() {
         let without = if of.end == u64::MAX { worlds.clone() } else { Vec::new() };
         let parts =
@@ -28,6 +29,8 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
         worlds.iter_mut().for_each(|world| world.extend(events.clone()));
         worlds.extend(without);
     }
+
+    // Each read may have returned any write that fits it.
     for (at, of) in history.iter().enumerate().filter(|(_, of)| of.read.or(of.refused).is_some()) {
         let accepts = |value| of.refused.map_or(of.read == Some(value), |not| not != value);
         let fits = |other: usize| {
@@ -36,6 +39,7 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
         let is_timely = |other: usize| fits(other) && history[other].start <= of.end;
         let is_initial = accepts(Operation::INITIAL);
         let any_timely = is_initial || (0..history.len()).any(is_timely);
+
         let choices = |world: Vec<Event>| {
             let Some(read) = world.iter().position(|event| event.at == at) else {
                 return vec![world];
@@ -53,6 +57,7 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
         };
         worlds = worlds.into_iter().flat_map(choices).collect();
     }
+
     let is_acyclic =
         |world: &World| world.causality().iter().enumerate().all(|(index, row)| !row[index]);
     worlds.into_iter().map(World).filter(is_acyclic).collect()
@@ -195,6 +200,7 @@ impl World {
             };
             self.0[a].is_write && self.0[b].is_write && follows
         });
+
         let writes = self.all(|event| event.is_write);
         let shown = |write: usize, to: usize| {
             self.had_read(write, to) || is_combined && self.session_order(write, to)
@@ -203,6 +209,7 @@ impl World {
             writes.iter().any(|later| depends[write][*later] && shown(*later, to))
         };
         let seen = |write, to| shown(write, to) || implied(write, to);
+
         self.all(|event| !event.is_write).into_iter().all(|read| {
             let Event { of, source, .. } = self.0[read];
             let on_key = self.writes_of(read);
@@ -212,6 +219,7 @@ impl World {
                     None => implied(write, read),
                 });
             }
+
             let is_own = |event: &Event| (event.of.session, event.of.key) == (of.session, of.key);
             let before = |a: usize, b: usize| {
                 let replaces = is_combined || model == ReadYourWrites && self.precedes(a, b);

@@ -103,10 +103,12 @@ impl Finding {
             Reason::Process => Kind::Process,
             Reason::RealTime => Kind::RealTime,
         }));
+
         let is_partial =
             cases.len() == 1 && bases.iter().any(|basis| matches!(basis, Basis::Supposed));
         let kind =
             if is_partial { AnomalyKind::CyclicVersions } else { AnomalyKind::of_cycle(&kinds) };
+
         transactions.extend(steps.iter().map(|step| step.from));
         transactions.sort_unstable();
         transactions.dedup();
@@ -202,6 +204,7 @@ pub(super) fn prove(
     let Contradiction { links, mut support, .. } = contradiction;
     support.sort_unstable();
     support.dedup();
+
     if support.len() <= MOST_TRANSACTIONS {
         let part = evidence.part(support.clone(), level);
         let cycles = budget.at_most(STEPS, |budget| prover::cycles(part, level, budget));
@@ -209,6 +212,7 @@ pub(super) fn prove(
             return by_cases(evidence, level, cycles);
         }
     }
+
     // Fall back to the contradiction's own cycle. If that needs an order of writes that no read
     // shows, it is no proof alone, so all supporting transactions are listed too.
     let mut anomaly = of_cycle(evidence, level, &links);
@@ -256,11 +260,13 @@ fn by_cases(evidence: &dyn Evidence, level: Level, cycles: Vec<Cycle>) -> Findin
     if level.isolation() >= Isolation::Snapshot {
         rules_out = weakest_level(&cycles);
     }
+
     // A case that only contradicts one dependency between the writers becomes the reason for the
     // opposite order.
     let causes: Vec<_> = cycles.iter().filter_map(cause).collect();
     let mut cycles: Vec<_> = cycles.into_iter().filter(|cycle| cause(cycle).is_none()).collect();
     move_mildest_to_front(&mut cycles);
+
     // `evidence.step` adds the transactions that show each step.
     let mut transactions = Vec::new();
     let mut explain = |(link, order): &(Link, Option<WriteOrder>)| {
@@ -273,6 +279,7 @@ fn by_cases(evidence: &dyn Evidence, level: Level, cycles: Vec<Cycle>) -> Findin
     };
     let cases: Vec<Case> =
         cycles.iter().map(|cycle| cycle.iter().map(&mut explain).collect()).collect();
+
     transactions.sort_unstable();
     transactions.dedup();
     let proof = Proof::Cycle(cases[0].iter().map(|(step, _)| step.clone()).collect());

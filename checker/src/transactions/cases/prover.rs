@@ -36,12 +36,14 @@ pub(super) fn cycles(
             readers.entry((read.key, read.writer)).or_default().push(reader);
         }
     }
+
     // `open` holds the pairs of writes with an unknown order, and is tried from its end. The order
     // of versions with many readers has the most consequences, so these pairs sort last.
     sort::by_key(&mut open, |order| {
         let count = |writer| readers.get(&(order.key, writer)).map_or(0, Vec::len);
         (count(order.earlier) + count(order.later)) as u64
     });
+
     let mut prover = Prover {
         certain: graph.edges.len(),
         graph,
@@ -52,6 +54,7 @@ pub(super) fn cycles(
         cycles: Vec::new(),
         budget,
     };
+
     let Some(refutation) = prover.refute(open)? else { return Ok(None) };
     let newest_first = refutation.cycles.iter().rev();
     Ok(Some(newest_first.map(|cycle| prover.cycles[*cycle].clone()).collect()))
@@ -101,6 +104,7 @@ impl Prover<'_, '_> {
             if let Some(found) = self.cheapest_cycle()? {
                 return Ok(Some(found));
             }
+
             // If one order of a pair closes a cycle, the opposite order is forced.
             let mut forced = Vec::new();
             let mut still_open = Vec::new();
@@ -117,6 +121,7 @@ impl Prover<'_, '_> {
                 }
             }
             open = still_open;
+
             if forced.is_empty() {
                 // Suppose an order. If its refutation uses the supposition, the opposite is forced.
                 let Some(order) = open.pop() else { return Ok(None) };
@@ -129,15 +134,18 @@ impl Prover<'_, '_> {
                         ..Refutation::default()
                     },
                 );
+
                 let Some(mut found) = self.refute(open.clone())? else { return Ok(None) };
                 let uses_supposition = found.suppositions.remove(&first_supposed_edge);
                 if !uses_supposition {
                     return Ok(Some(found));
                 }
+
                 self.graph.truncate(first_supposed_edge);
                 self.premises.truncate(first_supposed_edge - self.certain);
                 forced.push((order.reversed(), found));
             }
+
             for (order, refutation_of_opposite) in forced {
                 self.add(order, refutation_of_opposite);
             }
@@ -177,16 +185,19 @@ impl Prover<'_, '_> {
                 Some((order, opposite)) => (Some(*order), opposite.cost),
                 None => (None, 0),
             };
+
             let may_close_cycle = order.is_some() || kind == Kind::Overwrite;
             if !may_close_cycle {
                 continue;
             }
+
             let Some(cost) = self.way_back((from, to), kind)? else { continue };
             let total = cost.saturating_add(premise_cost);
             if best.is_none_or(|(least, ..)| total < least) {
                 best = Some((total, number, Closing { ends: (from, to), kind, key, order, cost }));
             }
         }
+
         Ok(best.map(|(total, number, closing)| {
             let mut found = Refutation { cost: total, ..self.refutation(closing) };
             self.include(&mut found, number);
@@ -216,6 +227,7 @@ impl Prover<'_, '_> {
         let graph = &self.graph;
         let premises = &self.premises;
         let closes_with_overwrite = kind == Kind::Overwrite;
+
         let cost = |number: u32, edge: &Edge| {
             let is_allowed = match self.isolation {
                 Isolation::Snapshot | Isolation::Serializable => true,
@@ -228,6 +240,7 @@ impl Prover<'_, '_> {
                 _ if closes_with_overwrite => edge.kind == Kind::Read && edge.from == to,
                 _ => edge.kind != Kind::Overwrite,
             };
+
             // Edges beyond the `certain` ones need an order of writes, and include its proof.
             let cost = match (number as usize).checked_sub(self.certain) {
                 Some(premise) => {
@@ -241,6 +254,7 @@ impl Prover<'_, '_> {
             };
             is_allowed.then_some(cost)
         };
+
         let paths = match self.paths.entry((to, closes_with_overwrite)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Paths::new(graph, to, cost, self.budget)?),
@@ -258,6 +272,7 @@ impl Prover<'_, '_> {
         let transaction = |vertex| {
             self.graph.place(vertex).map_or(0, |place| self.graph.transactions[place as usize])
         };
+
         let mut cycle =
             vec![(Link { from: transaction(from), to: transaction(to), kind, key }, order)];
         for link in self.graph.links(&path) {
@@ -274,6 +289,7 @@ impl Prover<'_, '_> {
                 _ => cycle.push((link, premise.map(|(order, _)| *order))),
             }
         }
+
         let mut found =
             Refutation { cycles: [self.cycles.len()].into(), cost, ..Refutation::default() };
         self.cycles.push(cycle);

@@ -25,6 +25,7 @@ pub(in crate::transactions) fn shortest_cycle(
     let mut search = Search::new(graph, &core);
     let mut length = graph.links(&best).len() as u32;
     let starts = possible_starts(graph, &core, through);
+
     // A cycle of two transactions is common and quickly found. No cycle is shorter, so the search
     // ends there.
     budget.at_most(STEPS, |budget| {

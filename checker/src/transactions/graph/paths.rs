@@ -28,11 +28,13 @@ impl Paths {
         budget.spend(graph.len() as u64 / 16)?;
         let mut found = vec![Arrival { cost: NONE, last_edge: NONE }; graph.len()];
         found[from as usize].cost = 0;
+
         let mut open = BinaryHeap::from([Reverse((0, from))]);
         while let Some(Reverse((so_far, vertex))) = open.pop() {
             if so_far > found[vertex as usize].cost {
                 continue;
             }
+
             for (number, edge) in graph.leaving(vertex) {
                 budget.spend(1)?;
                 let Some(cost) = cost(number, edge) else { continue };

@@ -203,11 +203,13 @@ impl History {
             longest: self.longest.clone(),
             ..Self::new(self.data_type)
         };
+
         let mut is_kept = vec![true; self.longest.len()];
         for (key, _) in values {
             is_kept[*key as usize] = false;
             rest.longest[*key as usize].clear();
         }
+
         // Odd reads disagree with the longest list, and are stored apart. `after` counts the
         // earlier operations of their transaction, so it must be counted again.
         let odd_reads = self.odd_reads.iter().filter(|read| is_kept[read.key as usize]);
@@ -216,6 +218,7 @@ impl History {
             let after = earlier.filter(|(_, op)| is_kept[op.key() as usize]).count();
             rest.odd_reads.push(OddRead { after, ..read.clone() });
         }
+
         for txn in 0..self.len() as TxnId {
             for (_, op) in self.ops_of(txn).filter(|(_, op)| is_kept[op.key() as usize]) {
                 Operations { history: &mut rest, txn }.push(op);

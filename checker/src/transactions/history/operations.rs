@@ -51,12 +51,14 @@ impl Operations<'_> {
         if !self.is_observation() {
             return self;
         }
+
         self.add_key(key);
         let cached = self.cached_text(key);
         if let Some(length) = cached.find(text) {
             self.push(PackedOp { key, data: length });
             return self;
         }
+
         let (known_values, known_bytes) = cached.shared_with(text);
         let mut new_values = Vec::new();
         let mut ends = Vec::new();
@@ -66,6 +68,7 @@ impl Operations<'_> {
             new_values.push(value);
             ends.push(end as u32);
         }
+
         let agrees_with_longest = self.read_after(key, known_values, &new_values);
         if agrees_with_longest {
             self.history.texts[key as usize].extend(known_values, &text[..end], &ends);

@@ -157,6 +157,7 @@ impl<'a> Component<'a> {
         if let Some(anomaly) = self.cycle(level, &graph, budget) {
             return Ok(Some(anomaly));
         }
+
         let visibility = match level.isolation() {
             Isolation::ReadAtomic => Visibility::ReadFrom,
             Isolation::Causal => Visibility::HappenedBefore,
@@ -166,10 +167,12 @@ impl<'a> Component<'a> {
         if findings.is_broken(level) {
             return Ok(None);
         }
+
         // Without a cycle, snapshot isolation can fail only by the order of appends that no read shows.
         if level.isolation() == Isolation::Snapshot && !self.has_open_order() {
             return Ok(None);
         }
+
         let accesses = self.accesses(&graph.transactions);
         if level.isolation() == Isolation::Snapshot
             && let Some((txn, other, key)) = accesses.lost_update()
@@ -177,6 +180,7 @@ impl<'a> Component<'a> {
             let [txn, other] = [txn, other].map(|place| graph.transactions[place as usize]);
             return Ok(Some(Self::lost_update(txn, other, key).into()));
         }
+
         // The solver's first guess is the order of the invocations.
         let ranks = graph.by_vertex(|place| place);
         let Some(mut solver) = Solver::new(graph, &accesses, visibility, &ranks, budget) else {

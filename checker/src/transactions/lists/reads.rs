@@ -219,12 +219,14 @@ impl ListReads<'_> {
             let Some(first_difference) = list.iter().zip(longest).position(|(a, b)| a != b) else {
                 continue;
             };
+
             let writer = |value| self.versions.odd_writer(*key, value);
             // The first version of the longest list that this read disagrees with.
             let disputed = self.versions.first[*key as usize] + first_difference as u32 + 1;
             let other_reader = self.versions.witness(*key, disputed);
             let rival_writers =
                 [writer(list[first_difference]), self.versions.any_writer(disputed)];
+
             if let Some(other_reader) = other_reader {
                 let transactions =
                     [*txn, other_reader].into_iter().chain(rival_writers.into_iter().flatten());
@@ -236,6 +238,7 @@ impl ListReads<'_> {
                 };
                 self.add_proof(AnomalyKind::IncompatibleOrder, transactions.collect(), proof);
             }
+
             self.check_odd_values(*txn, *key, list);
         }
     }

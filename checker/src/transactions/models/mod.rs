@@ -67,6 +67,7 @@ pub fn check_model(
         Some(level) => level.implies(anomaly.rules_out),
         None => anomaly.kind.is_impossible_read(),
     });
+
     let read_committed = &levels[0];
     let mut undecided = read_committed.undecided;
     let has_halted = matches!(undecided, Some(Undecided::Halted(_)));
@@ -81,6 +82,7 @@ pub fn check_model(
             Err(halt) => undecided = Some(Undecided::Halted(halt)),
         }
     }
+
     let verdict = if !anomalies.is_empty() {
         undecided = None;
         Verdict::Invalid
@@ -129,6 +131,7 @@ fn decide_isolation(
     if let Some(anomaly) = proof::lost_update(committed, rule) {
         return Ok(Some(anomaly.into()));
     }
+
     let history = committed.history;
     let mut steps_per_turn = match history.data_type {
         DataType::List => u64::MAX,
@@ -144,6 +147,7 @@ fn decide_isolation(
                 return Ok(Some(proof::prove(committed, rule, stronger, refutation, budget)));
             }
         }
+
         // `with_reserved` takes back what `check_within` reserves.
         let (report, _) = budget.with_reserved(0, |budget| {
             Ok(budget.at_most(steps_per_turn, |budget| check_within(history, &[stronger], budget)))

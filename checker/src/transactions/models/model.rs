@@ -107,6 +107,7 @@ impl Model {
     pub(super) fn rule(self) -> Rule {
         use Scope::{All, Earlier, Nothing, SameKey};
         use Source::{Read, Written};
+
         // `reads` and `writes` say which operations of the reader make other transactions visible.
         // `closure` says what becomes visible along with those.
         let isolation =
@@ -114,6 +115,7 @@ impl Model {
         // `own` is what a session must see of its own past. `carried` is what it must see of the
         // past of a write that it has seen.
         let session = |own, carried| Rule::Session(Guarantees { own, carried });
+
         match self {
             Self::CursorStability => isolation(Nothing, SameKey, Closure::Direct),
             Self::MonotonicAtomicView => isolation(Earlier, Nothing, Closure::Direct),

@@ -23,6 +23,7 @@ pub(super) fn lost_update(committed: &Committed<'_>, rule: Isolation) -> Option<
     if !matches!(rule.writes, Scope::SameKey | Scope::All) {
         return None;
     }
+
     // For each version, the last transaction that read it and also wrote its key.
     let mut updaters = Table::<(KeyId, u32), u32>::default();
     for place in committed.places() {
@@ -34,6 +35,7 @@ pub(super) fn lost_update(committed: &Committed<'_>, rule: Isolation) -> Option<
             if first == place {
                 continue;
             }
+
             let [txn, other] = [first, place].map(|place| committed.transactions[place as usize]);
             let mut transactions = vec![txn, other];
             // The initial version has no writer.
@@ -63,6 +65,7 @@ pub(super) fn prove(
     let case = |cycle: &Vec<Hop>| {
         Case::from_iter(cycle.iter().map(|hop| (step(part, *hop), basis(part, *hop))))
     };
+
     // A premise is an order of two commits that the cycle needs, but that no read shows.
     let premises = best.cycle.iter().filter_map(|hop| part.premise(*hop)).count();
     let has_premises = premises > 0;
@@ -72,6 +75,7 @@ pub(super) fn prove(
         // A single read is given as the basis of its step instead.
         cases.extend(best.opposites.iter().filter(|cycle| cycle.len() > 2).map(case));
     }
+
     let mut members = BTreeSet::from_iter(cases.iter().flatten().map(|(step, _)| step.from));
     if has_premises {
         members.extend(best.support.iter());
@@ -130,6 +134,7 @@ fn step(committed: &Committed<'_>, hop: Hop) -> Step {
         let write = if history.data_type == DataType::List { writes.next() } else { writes.last() };
         write.map_or(0, |op| values(op)[0])
     };
+
     let reason = match hop.cause {
         Cause::Read(op) => Reason::Read { key: op.key, value: values(op).pop().unwrap_or(0) },
         Cause::Write(key) => {
@@ -140,6 +145,7 @@ fn step(committed: &Committed<'_>, hop: Hop) -> Step {
         }
         Cause::Commit => unreachable!("a refutation has only dependencies"),
     };
+
     let [from, to] = [hop.from, hop.to].map(|place| committed.transactions[place as usize]);
     Step { from, to, reason }
 }
@@ -193,6 +199,7 @@ fn with_list_readers(
             }
         }
     }
+
     let mut all = members.transactions.clone();
     // The newest versions go first, because their readers also show the older versions.
     for (version, key) in versions_to_show.into_iter().rev() {

@@ -43,12 +43,14 @@ pub(super) fn decide(
         pending: BTreeSet::new(),
         bytes: 0,
     };
+
     // What is visible through reads does not depend on the order, so deductions decide this part.
     let by_reads =
         Isolation { writes: Scope::Nothing, closure: rule.closure.min(Closure::Reads), ..rule };
     if violators(&mut search.view, rule, budget)?.is_empty() {
         return Ok(None);
     }
+
     // Three stages: deduce from the reads alone, deduce by the whole rule, and then also assume.
     for (rule, can_assume) in [(by_reads, false), (rule, false), (rule, true)] {
         if let Some(refutation) = search.run(rule, can_assume, budget)? {
@@ -90,6 +92,7 @@ impl Search<'_> {
             self.pending.extend(violators(&mut self.view, rule, budget)?);
             let is_solved = self.pending.is_empty();
             let edges_before = self.edges();
+
             while let Some(reader) = self.pending.pop_first() {
                 for read in self.committed.reads(reader) {
                     if let Some(cycle) = self.view.cycle(reader, read, rule, budget)?
@@ -99,6 +102,7 @@ impl Search<'_> {
                     }
                 }
             }
+
             let is_stuck = edges_before == self.edges();
             let needs_assumption = is_stuck && !can_assume;
             if is_solved || needs_assumption {
@@ -122,6 +126,7 @@ impl Search<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Refutation>, Halt> {
         let (mut reason, open) = self.examine_premises(cycle, budget)?;
+
         // The hops that the new edge stands for.
         let path = match open[..] {
             // All premises hold, so the latest assumption behind them was wrong.
@@ -143,10 +148,12 @@ impl Search<'_> {
                 vec![self.assume(open)]
             }
         };
+
         self.bytes += BYTES_PER_EDGE + 8 * (reason.path.len() + reason.transactions.len()) as u64;
         budget.hold(self.bytes)?;
         self.reasons.push(self.edges(), reason);
         self.pending.insert(cycle[0].from);
+
         let moved = self.view.add(path, budget)?;
         // A deduction cannot be wrong, so what it moves can wait for the next sweep.
         if can_assume {

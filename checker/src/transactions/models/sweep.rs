@@ -40,6 +40,7 @@ pub(super) fn violators(
             }
         }
     }
+
     if !stale.is_empty() {
         found.extend(readers_that_saw_newer(view, stale, rule, budget)?);
     }
@@ -64,10 +65,12 @@ fn readers_that_saw_newer(
     let hops = committed.places().flat_map(|place| view.dependencies(place, rule.closure));
     let mut edges = Vec::from_iter(hops.map(|hop| (position(hop.to), position(hop.from))));
     edges.sort_unstable();
+
     // A version is identified by its key and the `first` write after it. Its latest reader is last.
     stale.sort_unstable_by_key(|stale| (stale.first, stale.read.key, position(stale.reader)));
     let versions =
         Vec::from_iter(stale.chunk_by(|a, b| (a.first, a.read.key) == (b.first, b.read.key)));
+
     let mut bits = vec![0_u128; committed.transactions.len() + 1];
     for batch in versions.chunks(u128::BITS as usize) {
         let span = mark_newer_writers(view, batch, rule.closure, &mut bits);

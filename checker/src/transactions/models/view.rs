@@ -45,15 +45,18 @@ impl<'a> View<'a> {
                 hops.push(Hop { from: read.writer, to: place, cause: Cause::Read(read) });
             }
         }
+
         for (key, writers) in &mut writers {
             writers.dedup();
             chain_writers(committed, *key, writers, &mut hops);
         }
         hops.retain(|hop| hop.from != INITIAL);
+
         let order = guess_order(committed, &hops);
         for writers in writers.values_mut() {
             sort::by_key(writers, |place| order.position[*place as usize].into());
         }
+
         let meanings = hops.into_iter().map(|hop| vec![hop]).collect();
         let visits = vec![None; committed.transactions.len()];
         Self { committed, order, meanings, writers, readers, visits, round: 0 }
@@ -75,10 +78,12 @@ impl<'a> View<'a> {
         // Only the commits between these two positions can move.
         let first = self.order.position[to as usize];
         let last = self.order.position[from as usize];
+
         // The new edge stands for `path`. Backtracking may have removed edges since the last call.
         self.meanings.truncate(self.order.graph.edges.len());
         self.meanings.push(path);
         self.order.add(from, to, Kind::Write, NONE, budget)?;
+
         let mut affected = std::mem::take(&mut self.order.moved);
         let mut writes =
             Vec::from_iter(affected.iter().flat_map(|place| self.committed.writes(*place)));
@@ -86,6 +91,7 @@ impl<'a> View<'a> {
             affected
                 .extend(self.readers(write.key, write.writer).iter().map(|&(reader, _)| reader));
         }
+
         writes.sort_unstable_by_key(|op| op.key);
         writes.dedup_by_key(|op| op.key);
         for write in writes {
@@ -146,6 +152,7 @@ impl<'a> View<'a> {
         let Some(&first_overwriter) = self.between(read.key, read.writer, reader).first() else {
             return Ok(None);
         };
+
         let mut visible = self.directly_visible(reader, read, rule, budget)?;
         visible.retain(|hop| self.position(hop.from) >= self.position(first_overwriter));
         // A directly visible transaction may itself have overwritten the version.
@@ -154,11 +161,13 @@ impl<'a> View<'a> {
         {
             return Ok(Some(vec![*hop]));
         }
+
         if self.follows_dependencies(reader, rule) {
             let writer =
                 self.find_writer(visible.into(), read.key, first_overwriter, rule.closure, budget)?;
             return Ok(writer.map(|writer| self.path_to_reader(writer, reader)));
         }
+
         // Otherwise only the order of the commits can make the overwriter visible.
         let committed_before = |to| Hop { from: first_overwriter, to, cause: Cause::Commit };
         let latest = visible.into_iter().max_by_key(|hop| self.position(hop.from));
@@ -212,6 +221,7 @@ impl<'a> View<'a> {
             if !is_in_scope {
                 continue;
             }
+
             let mut hop = self.source(reader, *op);
             // A write normally sees the previous writer of its key, and earlier writers through that
             // one. `Closure::Direct` follows no chains, so the writer that matters is looked up here.
@@ -231,6 +241,7 @@ impl<'a> View<'a> {
                     .rfind(|writer| self.committed.write(*writer, other_key).is_some())
                     .unwrap_or(INITIAL);
             }
+
             hops.push(hop);
         }
         Ok(hops)

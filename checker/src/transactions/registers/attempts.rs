@@ -69,6 +69,7 @@ impl Attempts<'_> {
         if needs_search {
             self.try_strongest(is_strict_asked, findings, budget);
         }
+
         let implies_asked = |level: Level| asked.iter().any(|asked| level.implies(*asked));
         let mut levels = self.levels_to_try(findings);
         loop {
@@ -79,6 +80,7 @@ impl Attempts<'_> {
                     self.attempt(*level, steps, findings, budget);
                 }
             }
+
             // Only a level that ran out of steps gets another turn.
             levels.retain(|level| {
                 self.is_useful(*level, asked, findings)

@@ -62,6 +62,7 @@ fn solve(
     for key in &keys {
         key.add_initial_reads(&mut graph);
     }
+
     let mut deductions =
         Deductions { first: graph.edges.len(), list: Vec::new(), position: vec![0; graph.len()] };
     let sorted = loop {
@@ -70,12 +71,14 @@ fn solve(
         if has_cycle {
             return deductions.contradiction(&graph, budget).map(Some);
         }
+
         let edges_before = graph.edges.len();
         apply_rule(&mut graph, &sorted, &mut keys, &mut clocks, &mut deductions, budget)?;
         if graph.edges.len() == edges_before {
             break sorted;
         }
     };
+
     let ranks = clocks.ranks(&graph, &sorted);
     let solver = Solver::new(graph, accesses, Visibility::Everything, &ranks, budget);
     let Some(mut solver) = solver else { return Ok(None) };

@@ -36,6 +36,7 @@ impl Evidence for Registers<'_> {
         if kind != Kind::Read {
             shown_by.extend(self.witness(from));
         }
+
         let written = |txn| self.values(txn, key, /* is_write */ true).last().unwrap_or(0);
         let reason = match kind {
             Kind::Process => Reason::Process,

@@ -35,12 +35,14 @@ pub(super) fn execute(
             if !may_execute {
                 continue;
             }
+
             ranks[place as usize] = next_rank;
             next_rank += 1;
             execution.apply(place);
         }
         execution.release(vertex);
     }
+
     // Transactions on a cycle have no rank yet.
     for rank in ranks.iter_mut().filter(|rank| **rank == NONE) {
         *rank = next_rank;

@@ -134,6 +134,7 @@ impl<'a> Registers<'a> {
             Isolation::Causal => Some(Visibility::HappenedBefore),
             Isolation::Snapshot | Isolation::Serializable => Some(Visibility::Everything),
         };
+
         let mut graph = self.graph(level);
         if findings.anomalies.iter().any(|anomaly| anomaly.kind == AnomalyKind::Internal) {
             // `accesses` has only the first read of each key, and a later read may differ from it.
@@ -142,6 +143,7 @@ impl<'a> Registers<'a> {
         if let Some(cycle) = shortest_cycle(&graph, Kind::Read, budget) {
             return Ok(Some(cases::of_cycle(self, level, &graph.links(&cycle)).into()));
         }
+
         let Some(visibility) = visibility else { return Ok(None) };
         if findings.is_broken(level) {
             return Ok(None);
@@ -151,6 +153,7 @@ impl<'a> Registers<'a> {
         {
             return Ok(Some(self.lost_update(updater, other, key).into()));
         }
+
         let found =
             budget.at_most(steps, |budget| self.search(level, graph, visibility, budget))?;
         Ok(found.map(|contradiction| cases::prove(self, level, contradiction, budget)))
@@ -168,10 +171,12 @@ impl<'a> Registers<'a> {
         let solve = |graph, budget: &mut Budget<'_>| {
             self.solver(graph, visibility, budget).map_or(Ok(None), |mut solver| solver.solve())
         };
+
         // A shortcut: it is much faster to find an order whose commits follow the processes.
         if level == Level::SnapshotIsolation && self.has_ordered_commits(budget) {
             return Ok(None);
         }
+
         // `deduction` needs one order of all transactions that respects the processes.
         let can_deduce = visibility == Visibility::Everything && level.order() != Order::Any;
         if !can_deduce {
@@ -186,10 +191,12 @@ impl<'a> Registers<'a> {
             }
             return solve(graph, budget);
         }
+
         // Real time keeps the solver's choices local, and then it is faster without `deduction`.
         if self.has_times && level.order() == Order::RealTime {
             return solve(graph, budget);
         }
+
         match deduction::decide(graph, &self.accesses, budget) {
             Err(Halt::Bytes) => solve(self.graph(level), budget),
             decided => decided,

@@ -73,6 +73,7 @@ impl RegisterReads {
             {
                 written.is_final = false;
             }
+
             let new = ValueWrite { txn, is_final: true, is_repeated: false };
             match self.written.entry((op.key(), op.data)) {
                 Entry::Vacant(entry) => {
@@ -130,6 +131,7 @@ impl RegisterReads {
         if is_repeated {
             self.ambiguous.push((key, value));
         }
+
         match history.outcome[writer as usize] {
             Outcome::Fail => self.add(AnomalyKind::G1a, (txn, key, value), [writer]),
             Outcome::Info => {
@@ -138,6 +140,7 @@ impl RegisterReads {
             }
             Outcome::Ok => {}
         }
+
         if writer != txn && !is_final {
             self.add(AnomalyKind::G1b, (txn, key, value), [writer]);
         }

@@ -192,6 +192,7 @@ impl<'a, 'b> Solver<'a, 'b> {
             .collect();
         accesses.sort_unstable();
         self.budget.spend(accesses.len() as u64)?;
+
         let mut choices = Vec::new();
         let mut writers = Vec::<u32>::new();
         for (_, _, place, read_from) in accesses {
@@ -207,6 +208,7 @@ impl<'a, 'b> Solver<'a, 'b> {
                 }
                 continue;
             }
+
             // This writer began before the previous one committed, but one must precede the other.
             if let Some(other) = writers.last().copied()
                 && self.order.is_before(self.order.graph.start(place), other)
@@ -262,6 +264,7 @@ impl<'a, 'b> Solver<'a, 'b> {
         } else {
             self.sees(choice.second.from, choice.second.to)?
         };
+
         match (choice.first, against_first, against_second) {
             (_, Some(against_first), Some(against_second)) => {
                 let reason = self.reason(choice, [against_first, against_second.clone()].concat());
@@ -330,6 +333,7 @@ impl<'a, 'b> Solver<'a, 'b> {
         let mut links = self.order.graph.links(path);
         let [from, to] = [closing.from, closing.to].map(|place| self.transaction(place));
         links.insert(0, Link { from, to, kind: closing.kind, key: closing.key });
+
         let mut reason = self.reasons.trace(reason);
         self.budget.spend(reason.path.len() as u64)?;
         while let Some(wrong) = reason.assumptions.pop() {
@@ -338,6 +342,7 @@ impl<'a, 'b> Solver<'a, 'b> {
             self.assumptions.truncate(wrong);
             self.order.graph.truncate(edges);
             self.reasons.truncate(edges);
+
             let ends = [otherwise.from, otherwise.to].map(|place| self.transaction(place));
             reason.transactions.extend(ends);
             let Some(path) = self.against(otherwise)? else {
@@ -346,6 +351,7 @@ impl<'a, 'b> Solver<'a, 'b> {
             reason.path.extend(path);
             reason = self.reasons.trace(reason);
         }
+
         let Reason { path: edges, transactions: mut support, .. } = reason;
         support.extend(self.order.graph.accessors(&edges));
         Ok(Some(Contradiction { links, support, edges }))

@@ -64,6 +64,7 @@ impl OrderedGraph {
         if self.is_before(to, from) {
             return Ok(None);
         }
+
         self.round += 1;
         self.found[from as usize] = (self.round, NONE);
         let beginning = if is_used(Kind::RealTime) { self.graph.beginning(to) } else { None };
@@ -78,11 +79,13 @@ impl OrderedGraph {
                 {
                     return Ok(Some([self.path_to(vertex), vec![number, last_edge]].concat()));
                 }
+
                 let (visited_in, parent) = &mut self.found[edge.to as usize];
                 let is_beyond = self.position[edge.to as usize] > self.position[to as usize];
                 if *visited_in == self.round || is_beyond || !is_used(edge.kind) {
                     continue;
                 }
+
                 *visited_in = self.round;
                 *parent = number;
                 if edge.to == to {
@@ -159,6 +162,7 @@ impl OrderedGraph {
             if *visited_in == self.round || !between.contains(&self.position[vertex as usize]) {
                 continue;
             }
+
             budget.spend(1)?;
             *visited_in = self.round;
             reached.push(vertex);

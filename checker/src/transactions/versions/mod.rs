@@ -56,6 +56,7 @@ impl Versions {
         let mut duplicates = Vec::new();
         let positions =
             Positions::new(&history.longest, |key, value| duplicates.push((key, value)));
+
         let mut first = Vec::with_capacity(history.longest.len() + 1);
         let mut count = 0_u32;
         for list in &history.longest {
@@ -64,6 +65,7 @@ impl Versions {
             count += list.len() as u32 + 2;
         }
         first.push(count);
+
         let mut new = Self {
             first,
             writer: vec![NONE; count as usize],
@@ -79,6 +81,7 @@ impl Versions {
             odd_writers: Table::default(),
             ambiguous: Vec::new(),
         };
+
         new.match_writes(history, &positions);
         new.check_writers(history);
         if !history.odd_reads.is_empty() {
@@ -151,6 +154,7 @@ impl Versions {
                     self.of_op[place] = self.first[key as usize] + op.data;
                     continue;
                 }
+
                 let Some(position) = positions.of(key, op.data) else {
                     self.of_op[place] = self.tail_version(key);
                     has_unread_append = true;
@@ -163,6 +167,7 @@ impl Versions {
                     self.ambiguous.push((key, op.data));
                 }
             }
+
             let is_committed = is_ok_or_read && outcome != Outcome::Fail;
             self.committed[txn as usize] = is_committed;
             if is_committed && has_unread_append {

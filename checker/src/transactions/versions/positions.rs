@@ -33,17 +33,20 @@ impl Positions {
             dense: Vec::new(),
             sparse: Table::default(),
         };
+
         for (key, list) in (0..).zip(lists) {
             let dense_start = new.dense.len();
             new.from.push(dense_start as u32);
             let lowest = list.iter().copied().min().unwrap_or(0);
             let highest = list.iter().copied().max().unwrap_or(0);
             new.lowest.push(lowest);
+
             let width = (highest - lowest) as usize + 1;
             let is_dense = !list.is_empty() && width <= 4 * list.len() + 16;
             if is_dense {
                 new.dense.resize(dense_start + width, 0);
             }
+
             for (place, value) in (1..).zip(list) {
                 let slot = if is_dense {
                     &mut new.dense[dense_start + (value - lowest) as usize]
@@ -57,6 +60,7 @@ impl Positions {
                 }
             }
         }
+
         new.from.push(new.dense.len() as u32);
         new
     }

@@ -199,6 +199,7 @@ impl Execution {
                             .any(|event| event.is_write && self.writes(other, event.key))
                 })
             };
+
             ext && match name {
                 "update-atomic" => no_conflict(),
                 "causal-cerone" => trans_vis(),
@@ -207,6 +208,7 @@ impl Execution {
                 _ => panic!("{name} has no oracle"),
             }
         });
+
         sets.any(|visible| self.has_visibility(name, &[earlier, &[visible]].concat()))
     }
 }

@@ -42,8 +42,10 @@ fn holds(recorded: &Recorded, history: &History, name: &str) -> bool {
         return check(history, &[level], Limits::default(), &|| false).levels[0].ruling
             != Verdict::Invalid;
     };
+
     let report = check_model(history, model, Limits::default(), &|| false);
     assert_ne!(report.ruling, Verdict::Unknown, "{name}: {:?}", report.undecided);
+
     for anomaly in
         report.anomalies.iter().filter(|anomaly| anomaly.rules_out == model.stronger_level())
     {
@@ -67,6 +69,7 @@ fn holds(recorded: &Recorded, history: &History, name: &str) -> bool {
             );
         }
     }
+
     report.ruling == Verdict::Valid
 }
 
@@ -76,10 +79,12 @@ fn record_forked(random: &mut Random, data_type: DataType) -> Recorded {
     let mut recorded = random::timeline(random, data_type, keys, 4..7);
     recorded.transactions.truncate(6);
     recorded.events.truncate(12);
+
     let has_gaps = random.percent(15);
     let has_roles = random.percent(50);
     let mut order = Vec::from_iter(0..recorded.transactions.len());
     order.sort_by_cached_key(|txn| txn + random.below(4));
+
     let mut writes = Vec::<(usize, u32, u32)>::new();
     for (place, txn) in order.into_iter().enumerate() {
         let transaction = &mut recorded.transactions[txn];
@@ -90,6 +95,7 @@ fn record_forked(random: &mut Random, data_type: DataType) -> Recorded {
             let first = random.below(2) as u32;
             transaction.ops = vec![Op::Read(first, Vec::new()), Op::Read(1 - first, Vec::new())];
         }
+
         if transaction.outcome == Outcome::Fail {
             continue;
         }
@@ -119,6 +125,7 @@ fn compare(data_type: DataType) {
     let mut between = BTreeMap::from_iter(pairs.map(|pair| (pair, 0)));
     let mut found =
         BTreeMap::from_iter(IMPLICATIONS.concat().into_iter().map(|name| (name, false)));
+
     let first = setting("ORACLE_SEED", 0);
     for seed in first..first + setting("ORACLE_HISTORIES", 1_500) {
         let record = if seed % 3 == 0 { random::record } else { record_forked };
@@ -126,6 +133,7 @@ fn compare(data_type: DataType) {
         let history = recorded.history();
         let executions = isolation::executions(&recorded);
         let is_internal = isolation::is_internally_consistent(&recorded);
+
         for (name, found) in &mut found {
             *found = holds(&recorded, &history, name);
             let expected = match Model::from_name(name).map(Model::weaker_level) {
@@ -137,11 +145,13 @@ fn compare(data_type: DataType) {
             };
             assert_eq!(*found, expected, "seed {seed}, {name}: {recorded:?}");
         }
+
         for (pair, count) in &mut between {
             assert!(found[pair[0]] <= found[pair[1]], "seed {seed}, {pair:?}: {recorded:?}");
             *count += u32::from(found[pair[0]] != found[pair[1]]);
         }
     }
+
     assert!(between.values().all(|count| *count > 0), "some models never differ: {between:?}");
 }
 
@@ -218,6 +228,7 @@ fn the_order_of_the_history_does_not_change_a_verdict() {
             stores::record(STORES[seed as usize % 5].0, DataType::Register, size, random);
         let mut shuffled = recorded.clone();
         shuffled.transactions.sort_by_cached_key(|_| random.below(1_000));
+
         for name in [
             "cursor-stability",
             "monotonic-snapshot-read",

@@ -52,6 +52,7 @@ pub(super) fn satisfies(recorded: &Recorded, name: &str) -> bool {
     let [own_writes, own_reads, after_writes] =
         ["read-your-writes", "monotonic-reads", "monotonic-writes"]
             .map(|guarantee| name == guarantee || name == "pram");
+
     let events = events(recorded);
     let write = |value: &u32| {
         events.iter().find(|event| event.is_write && event.values == [*value]).expect("a write")
@@ -64,6 +65,7 @@ pub(super) fn satisfies(recorded: &Recorded, name: &str) -> bool {
                 .flat_map(|event| event.values.clone()),
         )
     };
+
     // A node that has `write` also has the values of `event`.
     let carries = |write: &Event, event: &Event| {
         event.precedes(write)
@@ -81,10 +83,12 @@ pub(super) fn satisfies(recorded: &Recorded, name: &str) -> bool {
                 })
         })
     };
+
     let reads = events.iter().filter(|event| !event.is_write);
     reads.clone().all(|read| {
         let is_register = recorded.data_type == DataType::Register;
         let is_own = |event: &Event| event.process == read.process && event.key == read.key;
+
         // Whether an order of writes may go on with its last value.
         let fits = |order: &[u32]| {
             let last = write(&order[order.len() - 1]);
@@ -102,6 +106,7 @@ pub(super) fn satisfies(recorded: &Recorded, name: &str) -> bool {
             }
             needed.iter().all(|value| order.contains(value))
         };
+
         if is_register && !read.values.is_empty() {
             return has_order(
                 &values(read.key, &|event| event.is_write),

@@ -84,6 +84,7 @@ impl Store {
             Op::Write(key, _) => (*key, true),
             Op::Read(key, _) => (*key, false),
         };
+
         for op in ops.iter_mut() {
             match self.design {
                 Design::Statements if access(op).1 && is_cut_off => return false,
@@ -97,6 +98,7 @@ impl Store {
                 *read = self.nodes[node].values.get(key).cloned().unwrap_or_default();
             }
         }
+
         let applied = self.nodes[node].applied;
         let lacks = |access| {
             self.last
@@ -108,6 +110,7 @@ impl Store {
             Design::SerialUpdates => lacks((key, true)) || is_write && lacks((key, false)),
             _ => false,
         });
+
         let is_update = ops.iter().any(|op| access(op).1);
         if is_update && !conflicts {
             let log = if self.has_one_log() { 0 } else { node };
@@ -136,15 +139,18 @@ pub(super) fn record(
     let mut processes = Vec::from_iter(0..CLIENTS as u64);
     // The open transaction of each client, and whether it has run.
     let mut open = [None::<(usize, bool)>; CLIENTS];
+
     while transactions.len() < size.transactions || open.iter().any(Option::is_some) {
         let client = random.below(CLIENTS);
         let count = transactions.len();
         let is_cut_off = |node| count / size.partition % (2 * NODES) == 2 * node + 1;
+
         let node = random.below(NODES);
         let log = random.below(NODES);
         if !is_cut_off(node) && (store.has_one_log() || !is_cut_off(log)) {
             store.receive(node, log, random.below(12));
         }
+
         match open[client].take() {
             Some((txn, true)) => events.push(Event::Complete(txn)),
             Some((txn, false)) => {
@@ -171,6 +177,7 @@ pub(super) fn record(
                         Op::Read(key, Vec::new())
                     });
                 }
+
                 transactions.push(Transaction {
                     process: processes[client],
                     outcome: Outcome::Ok,

@@ -95,12 +95,14 @@ pub(super) fn search<S: Strategy>(
     let mut farthest_gap = 0;
     let mut backtrack_distance = 0;
     let mut widenings = 0;
+
     loop {
         let layer = layers.back().expect("the last is never dropped");
         if gap == gaps.all.len() {
             let (_, cheapest_path) = layer.paths[0];
             return Ok(Some(gaps.order(trail.into_path(cheapest_path))));
         }
+
         // Once the search gets farther than ever before, it returns to the narrow beam.
         if gap > farthest_gap {
             width = S::WIDTH;
@@ -108,6 +110,7 @@ pub(super) fn search<S: Strategy>(
             widenings = 0;
             farthest_gap = gap;
         }
+
         let next = layer.extend(gaps, gap, strategy, width, &mut trail, budget)?;
         budget.hold(strategy.bytes(&next.states) + (BYTES_PER_STEP * trail.len()) as u64)?;
         if !next.states.is_empty() {
@@ -118,6 +121,7 @@ pub(super) fn search<S: Strategy>(
             gap += 1;
             continue;
         }
+
         // No partial solution fills this gap. Widen the beam and go back twice as far as last time,
         // but not beyond the oldest layer that was kept.
         let Some(wider) = S::WIDER.get(widenings) else { return Ok(None) };

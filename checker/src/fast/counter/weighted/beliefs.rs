@@ -228,9 +228,11 @@ fn weigh(
             items.push(LikelyAdd { add: *add, amount, probability });
         }
     }
+
     let width = sum as usize + 1;
     budget.spend((items.len() * width) as u64 / 32 + candidates.len() as u64)?;
     let before = prefix_sum_distributions(&items, width);
+
     // For each partial sum, the probability that the items after the current item complete the
     // gap's sum.
     let mut after = vec![0.0; width];
@@ -240,11 +242,13 @@ fn weigh(
         // The probability of the gap's sum without this add, and with it.
         let without = product(earlier_sums, &after) + ZERO;
         let with = product(&earlier_sums[..width - amount], &after[*amount..]) + ZERO;
+
         let window = &mut windows[*add as usize];
         let link = &mut window.links[gap - window.first];
         let likelihood_ratio = (with / without).clamp(1e-12, 1e12);
         // The geometric mean with the old evidence damps the update.
         link.evidence = (link.evidence * likelihood_ratio).sqrt();
+
         let mut next: Vec<f32> = after.iter().map(|to| (1.0 - probability) * to).collect();
         mix(&mut next, &after[*amount..], *probability);
         after = next;

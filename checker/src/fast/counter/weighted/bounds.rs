@@ -109,6 +109,7 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     let started = Sums::new(adds.iter().filter(negative).map(|add| (add.start, add.amount * sign)));
     let gone =
         Sums::new(ended.iter().copied().filter(negative).map(|add| (add.end, add.amount * sign)));
+
     let mut by_end: Vec<&Read> = history.reads.iter().collect();
     by_end.sort_unstable_by_key(|read| read.end);
     // For each read that has ended, the tree holds a lower bound for what the positive adds
@@ -116,6 +117,7 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     // Index 0 stands for the initial value.
     let mut tree = MaxSegmentTree::new(by_end.len() + 1);
     tree.insert(0, 0);
+
     let mut ended = ended.into_iter().peekable();
     let mut ended_reads = 0;
     let mut first: Option<Pair> = None;
@@ -127,12 +129,14 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
                 tree.raise(reads_before_add + 1, add.amount * sign);
             }
         }
+
         while by_end.get(ended_reads).is_some_and(|read| read.end < late.start) {
             budget.spend(1 + u64::from(tree.levels()))?;
             let read = by_end[ended_reads];
             ended_reads += 1;
             tree.insert(ended_reads, read.value * sign - gone.before(read.start));
         }
+
         budget.spend(1)?;
         let allowed = late.value * sign - started.before(late.end + 1);
         if tree.greatest() > allowed && first.as_ref().is_none_or(|pair| late.end < pair.late.end) {
@@ -155,6 +159,7 @@ fn proof(history: &History, pair: &Pair) -> Vec<u32> {
     let early_must_count = |add: &Add| early.is_some_and(|read| add.end < read.start);
     let mut calls: Vec<u32> = early.iter().map(|read| read.place).chain([late.place]).collect();
     let mut least_possible = early.map_or(0, |read| read.value * sign);
+
     // Assume that the late read counted every add that can lower its value.
     for add in history.adds.iter().filter(|add| add.start <= late.end) {
         let lowers = add.amount * sign < 0;
@@ -165,6 +170,7 @@ fn proof(history: &History, pair: &Pair) -> Vec<u32> {
             calls.push(add.place);
         }
     }
+
     // Then take adds that it must count, until even the least possible value exceeds the one read.
     for add in &history.adds {
         if least_possible > late.value * sign {

@@ -59,6 +59,7 @@ pub(super) fn cheapest(items: &[PricedAdd], sum: usize, most: usize) -> Vec<(f32
         true => costs[place * width + sum],
         false => IMPOSSIBLE,
     };
+
     let empty =
         PartialSubset { cost: costs[0], items: 0, sum: 0, chosen: Vec::new(), chosen_cost: 0.0 };
     let mut partial_subsets = BinaryHeap::from([empty]);
@@ -73,6 +74,7 @@ pub(super) fn cheapest(items: &[PricedAdd], sum: usize, most: usize) -> Vec<(f32
             let with = cost_to_finish(place + 1, best.sum + item.amount) + item.cost;
             let takes = with < without;
             let opposite_cost = if takes { without } else { with };
+
             if opposite_cost < POSSIBLE_BELOW {
                 let cost = best.chosen_cost + opposite_cost;
                 let mut other =

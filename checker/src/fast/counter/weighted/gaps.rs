@@ -85,6 +85,7 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
             }
         }
     }
+
     // A gap must also be filled before any read of a higher value ends.
     let mut until = UNENDED;
     for gap in gaps.iter_mut().rev() {

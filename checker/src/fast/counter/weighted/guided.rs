@@ -70,6 +70,7 @@ impl Strategy for Guided<'_> {
         let mut base_cost = 0.0;
         let mut items = Vec::new();
         let mut due = Vec::new();
+
         for &add in open {
             let Add { amount, end, .. } = self.adds[add as usize];
             let costs = self.beliefs.costs(add, gap);
@@ -87,6 +88,7 @@ impl Strategy for Guided<'_> {
                 }
             }
         }
+
         let Ok(missing_sum) = usize::try_from(missing_sum) else { return Ok(Vec::new()) };
         budget.spend((items.len() * (missing_sum + 1)) as u64 / 16 + open.len() as u64)?;
         let mut found = cheapest(&items, missing_sum, CHOICES);

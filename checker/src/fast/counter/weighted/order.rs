@@ -171,6 +171,7 @@ impl Strategy for Deadlines<'_> {
             let Add { end, amount, .. } = self.adds[add as usize];
             EligibleAdd { add, amount, cost: cost(end.saturating_sub(from)) }
         };
+
         let (mut forced, mut missing_sum) = self.forced_adds(gap, state);
         let mut found = Vec::new();
         let mut stride = 1;
@@ -183,12 +184,14 @@ impl Strategy for Deadlines<'_> {
             let open = state.open[forced..].iter().chain(state.unknown_candidates());
             let items = open.filter(|add| self.adds[**add as usize].start <= latest_start);
             let items: Vec<EligibleAdd> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
+
             let counted = &state.open[..forced];
             let cost: i64 = counted.iter().map(|add| item(*add).cost).sum();
             for (subset_cost, mut adds) in subsets(&items, missing_sum, CHOICES * width, budget)? {
                 adds.extend(counted);
                 found.push((cost + subset_cost, adds));
             }
+
             if latest_start == until {
                 break;
             }
@@ -198,6 +201,7 @@ impl Strategy for Deadlines<'_> {
             // A beam that was widened after a failure skips no value of `forced`.
             stride = if width > Self::WIDTH { 1 } else { stride * 2 };
         }
+
         found.sort_unstable();
         Ok(found)
     }
@@ -217,6 +221,7 @@ impl Strategy for Deadlines<'_> {
         let without_chosen = |adds: &[u32]| {
             adds.iter().copied().filter(|add| !chosen.contains(add)).collect::<Vec<u32>>()
         };
+
         let open = without_chosen(&state.open);
         let latest_start =
             chosen.iter().map(|add| self.adds[*add as usize].start).max().unwrap_or(0);
@@ -224,6 +229,7 @@ impl Strategy for Deadlines<'_> {
         if open.first().is_some_and(|add| self.end(*add) < latest_start) {
             return Ok(None);
         }
+
         let (known, unknown): (Vec<u32>, Vec<u32>) =
             chosen.iter().partition(|add| self.end(**add) < UNENDED);
         // The answered adds that are counted before real time requires it.
@@ -235,6 +241,7 @@ impl Strategy for Deadlines<'_> {
         if !self.fits_later_gaps(gap, &ahead, extra, budget)? {
             return Ok(None);
         }
+
         let unknown = without_chosen(&state.unknown);
         Ok(Some(PartialSolution { open, unknown, ahead, extra }))
     }

@@ -43,21 +43,25 @@ impl Sums {
         if sum > items.iter().map(|item| item.amount).sum() {
             return Ok(None);
         }
+
         let words = sum as usize / 64 + 1;
         let mut sums = Self { most: sum, words, bits: Vec::new() };
         if words > MOST_WORDS {
             sums.words = 0;
             return Ok(Some(sums));
         }
+
         // The table has a row for each suffix of the items, with a bit set for each subset size.
         let row_words = SIZES * words;
         let set_of_size = |size: usize| size * words..(size + 1) * words;
         budget.spend((row_words * items.len()) as u64 / 16)?;
         sums.bits = vec![0; row_words * (items.len() + 1)];
+
         // The empty suffix reaches only the sum 0.
         for size in [0, ANY_SIZE] {
             sums.bits[row_words * items.len() + size * words] = 1;
         }
+
         // A suffix reaches the sums of the next shorter suffix, with or without its own first item.
         for place in (0..items.len()).rev() {
             let (this_row, later_rows) = sums.bits[place * row_words..].split_at_mut(row_words);
@@ -119,6 +123,7 @@ pub(super) fn subsets(
     let alike = (0..items.len()).map(previous_equal).collect();
     let mut search =
         Search { items, sums: &sums, alike, chosen: Vec::new(), found: Vec::new(), steps: 0 };
+
     for size in 0..SIZES {
         // Subsets of more than `LISTED` adds are tried only if there are too few smaller ones.
         if size == ANY_SIZE && search.found.len() >= most {
@@ -129,6 +134,7 @@ pub(super) fn subsets(
         search.list(0, size, sum, limit);
         budget.spend(search.steps)?;
     }
+
     let mut found = search.found;
     found.sort_unstable();
     found.truncate(most);
@@ -160,6 +166,7 @@ impl Search<'_> {
         if size == 0 {
             return;
         }
+
         let fewer = size_after_choice(size);
         for place in from..self.items.len() {
             if self.steps > STEPS_OF_A_SIZE || self.found.len() >= most {
@@ -169,6 +176,7 @@ impl Search<'_> {
             if !self.sums.may(place, size, sum) {
                 return;
             }
+
             let amount = self.items[place].amount;
             // An earlier item of the same amount was skipped, and choosing it instead would give
             // the same sum.

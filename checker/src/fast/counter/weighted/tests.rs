@@ -14,6 +14,7 @@ fn draw_history(seed: u32, (least, most): (i64, i64), wide: u32, calls: u32) -> 
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as u32 % bound
     };
+
     let mut history = History::default();
     let mut sum = 0;
     for place in 0..calls {
@@ -23,6 +24,7 @@ fn draw_history(seed: u32, (least, most): (i64, i64), wide: u32, calls: u32) -> 
             history.reads.push(Read { place, start, end, value: sum });
             continue;
         }
+
         let amount = least + i64::from(below((most - least + 1) as u32));
         let is_unknown = below(20) == 0;
         if !is_unknown || below(2) == 0 {
@@ -31,6 +33,7 @@ fn draw_history(seed: u32, (least, most): (i64, i64), wide: u32, calls: u32) -> 
         let end = if is_unknown { UNENDED } else { end };
         history.adds.push(Add { place, start, end, amount });
     }
+
     sort::by_key(&mut history.adds, |add| add.start.into());
     sort::by_key(&mut history.reads, |read| read.start.into());
     history

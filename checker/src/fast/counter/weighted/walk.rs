@@ -186,22 +186,26 @@ fn search(
     first.step = walk.steps.push(START, explained);
     let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
     let mut retries = Retries::new();
+
     loop {
         let Some((end, due_prefixes)) = prefixes.pop_first() else {
             let Some(restart_point) = retries.restart() else { return Ok(None) };
             prefixes = restart_point;
             continue;
         };
+
         // No answered call is open any more, so the order is complete.
         if end == UNENDED {
             let calls = walk.steps.into_path(due_prefixes[0].step).into_iter().flatten();
             return Ok(Some(calls.map(|call| walk.calls[call as usize].place).collect()));
         }
+
         retries.record_progress(end, &due_prefixes, &prefixes);
         let copies = retries.restart_points.len() + 1;
         let prefixes_held = prefixes.values().map(Vec::len).sum::<usize>() * copies;
         let bytes = prefixes_held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP;
         budget.hold(bytes as u64)?;
+
         let width = retries.width;
         match only_due {
             true => walk.pass_due(end, due_prefixes, &mut prefixes, width, budget)?,
@@ -230,6 +234,7 @@ impl Walk {
         });
         let mut calls: Vec<Call> = adds.chain(reads).collect();
         sort::by_keys(&mut calls, |call| (call.start.into(), call.place.into()));
+
         let mut up = 0;
         let mut down = 0;
         let mut parts = vec![[0, 0]];
@@ -265,15 +270,18 @@ impl Walk {
                 prefix.started += 1;
                 end = end.min(call.end);
             }
+
             // Forget the oldest adds of unknown outcome. They are treated as not having happened.
             let excess = prefix.unknown.len().saturating_sub(MOST_UNKNOWN);
             prefix.unknown.drain(..excess);
+
             let explained_before = explained.len();
             prefix.reads.retain(|read| {
                 let shows_sum = self.calls[*read as usize].value == Some(prefix.sum);
                 explained.extend(shows_sum.then_some(*read));
                 !shows_sum
             });
+
             // A read that was placed may let more calls open, so repeat until none is placed.
             if explained.len() == explained_before {
                 prefix.explained += explained_before as i64;

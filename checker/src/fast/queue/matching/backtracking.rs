@@ -29,6 +29,7 @@ impl MatchSearch<'_> {
         let mut farthest = 0;
         let mut since_progress = 0;
         let mut backtracked_to = u32::MAX;
+
         while (now as usize) < timeline.events.len() {
             budget.spend(1)?;
             let (step, is_end) = timeline.events[now as usize];
@@ -40,6 +41,7 @@ impl MatchSearch<'_> {
                 _ if now <= farthest && since_progress > 0 => RANDOM_CHOICE_PERCENT,
                 _ => u64::from(self.attempt > 0),
             };
+
             let matched =
                 !ends_take || self.match_dequeue(now, step, random_percent, random, budget)?;
             let may_hold_items = empty_times.steps_at(now).next().is_none();
@@ -51,6 +53,7 @@ impl MatchSearch<'_> {
                 now += 1;
                 continue;
             }
+
             if now > farthest {
                 farthest = now;
                 since_progress = 0;
@@ -60,6 +63,7 @@ impl MatchSearch<'_> {
             if self.failures >= most_failures {
                 return Ok(false);
             }
+
             now = self.backtrack_position(now, since_progress, random);
             backtracked_to = now;
             self.undo(now);

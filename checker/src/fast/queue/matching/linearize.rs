@@ -13,6 +13,7 @@ impl MatchSearch<'_> {
     pub(super) fn calls(&self, operations: &Operations) -> Vec<u32> {
         const REMOVAL: u8 = 0;
         const PUT: u8 = 1;
+
         // The sort key: the position, the turn in the trail, then removals before puts.
         let mut order: Vec<((u32, u32, u8), u32)> = Vec::with_capacity(self.steps.len());
         // The `(position, turn)` before which the next enqueue cannot take effect.
@@ -23,6 +24,7 @@ impl MatchSearch<'_> {
             let (position, turn) = *latest;
             ((position, turn, PUT), place)
         };
+
         let mut unknown = self.unknown_takes.iter();
         for (turn, (at, removal)) in (1..).zip(&self.trail) {
             let taker = match removal {
@@ -51,10 +53,13 @@ impl MatchSearch<'_> {
             };
             order.push(((*at, turn, REMOVAL), self.steps[*taker as usize].place));
         }
+
+        // The items that never came out are enqueued last.
         let mut left: Vec<u32> = self.by_end.steps[0].clone();
         left.retain(|put| !self.is_used[*put as usize]);
         sort::by_key(&mut left, |put| self.steps[*put as usize].start.into());
         order.extend(left.into_iter().map(|put| put_in(put, &mut latest)));
+
         // The sort is stable, so enqueues at the same moment keep their order.
         order.sort_by_key(|(moment, _)| *moment);
         let places = order.into_iter().map(|(_, place)| place);

@@ -60,6 +60,7 @@ impl<'a> Epochs<'a> {
             },
             (Op::Read, None) => "",
         };
+
         // The extra entry is the initial state, which acts as a write of the empty string.
         let count = calls.len() + 1;
         let mut epochs = Self {
@@ -72,6 +73,7 @@ impl<'a> Epochs<'a> {
             weights: vec![1; count],
             waiting: Vec::new(),
         };
+
         for place in 0..count {
             match calls.get(place).map(|call| &call.op) {
                 Some(Op::Read) => continue,
@@ -83,6 +85,7 @@ impl<'a> Epochs<'a> {
             }
             epochs.update(place as u32);
         }
+
         epochs.waiting = epochs.reads_by_length(calls.len() as u32);
         epochs
     }
@@ -205,6 +208,7 @@ impl<'a> Epochs<'a> {
         let Explanation { epoch, keep, is_cleared, appends, at, .. } = explanation;
         // A read that displaces other reads becomes harder to displace in turn.
         self.weights[read as usize] += u64::from(explanation.rank.displaced > 0);
+
         // Take the appends away from the other epochs that use them.
         for (append, _) in &appends {
             if let Some((other, position)) = self.position(*append)
@@ -213,6 +217,7 @@ impl<'a> Epochs<'a> {
                 self.cut(other, position);
             }
         }
+
         let mut dropped = self.steps[epoch as usize].split_off(keep);
         if is_cleared {
             for step in &mut self.steps[epoch as usize] {
@@ -223,12 +228,14 @@ impl<'a> Epochs<'a> {
             step.evict_readers(&mut self.waiting);
             self.of[step.change as usize] = NONE;
         }
+
         for (append, length) in appends {
             self.of[append as usize] = epoch;
             self.timeline.remove(append);
             let string = &self.strings[read as usize][..length];
             self.steps[epoch as usize].push(StringChange::new(append, string));
         }
+
         let step = &mut self.steps[epoch as usize][at];
         step.readers.push(read);
         step.span = join(step.span, self.changes.span(read));

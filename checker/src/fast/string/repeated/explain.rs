@@ -69,6 +69,8 @@ impl Epochs<'_> {
         // The incomplete explanations, by the number of bytes that they explain.
         let mut partial: BTreeMap<usize, Vec<Explanation>> = BTreeMap::new();
         let mut whole = Vec::new();
+
+        // Begin with the steps that an epoch already has.
         for epoch in self.visible_writes(read) {
             budget.spend(2)?;
             for (keep, is_cleared) in self.ways_to_join(epoch, shown) {
@@ -82,10 +84,13 @@ impl Epochs<'_> {
                 }
             }
         }
+
         if whole.iter().any(|candidate| candidate.rank.displaced == 0) {
             // The read fits into an epoch without further appends.
             partial.clear();
         }
+
+        // Then add appends, always to the explanations of the shortest prefix.
         while let Some((length, mut begun)) = partial.pop_first() {
             if length == shown.len() {
                 whole.append(&mut begun);
@@ -98,6 +103,7 @@ impl Epochs<'_> {
                 self.extend(read, &begun, (text, length), width / 2, longer, budget)?;
             }
         }
+
         let order = |at: usize| (whole[at].rank, hash(salt, &[at as u64]));
         let best = (0..whole.len()).min_by_key(|at| order(*at));
         Ok(best.map(|best| whole.swap_remove(best)))
@@ -164,6 +170,7 @@ impl Epochs<'_> {
                 zone = join(zone, layer);
             }
         }
+
         // `taken` weighs the reads evicted from this epoch. `displaced` adds those of conflicting
         // epochs.
         let taken = self.weight_of(if is_cleared { steps } else { &steps[keep..] });
@@ -171,6 +178,7 @@ impl Epochs<'_> {
         let zone_with_read = join(zone, span);
         let displaced = taken + self.displaced(epoch, &[], zone_with_read);
         let rank = Rank { displaced, length: length(zone_with_read), used };
+
         let appends = Vec::new();
         let explained_bytes = if at.is_some() { read_length } else { steps[keep - 1].string.len() };
         let at = at.unwrap_or(0);
@@ -200,6 +208,7 @@ impl Epochs<'_> {
             .appends(text, from, span.first_end)
             .map(|append| (append, self.weight_behind(append)))
             .collect();
+
         for begun in begun {
             budget.spend(1 + appends.len() as u64)?;
             let mut possible: Vec<NextAppend> = Vec::new();
@@ -207,6 +216,7 @@ impl Epochs<'_> {
                 possible.extend(self.as_next_append(begun, append, weight, span));
             }
             narrow(&mut possible, width, |next| (next.rank, next.period));
+
             for NextAppend { append, rank, .. } in possible {
                 let zone = join(begun.zone, self.changes.span(append));
                 if span.first_end < zone.last_start {

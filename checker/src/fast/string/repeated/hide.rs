@@ -61,9 +61,11 @@ impl Epochs<'_> {
             if other == change || !self.is_shown(epoch) {
                 continue;
             }
+
             let Some(zone) = self.zone_with(epoch, other, change) else { continue };
             let rivals = self.timeline.conflicts(zone, epoch).filter(|rival| *rival != change);
             let mut displaced: u64 = rivals.map(|rival| self.weight_of_epoch(rival)).sum();
+
             // An answered call that is replaced needs a place of its own. If it has none, it counts
             // double, as in `weight_of_epoch`.
             if self.changes.is_answered(other) {
@@ -74,6 +76,7 @@ impl Epochs<'_> {
                     displaced += 2 * self.weight(other);
                 }
             }
+
             if displaced < least_displaced {
                 least_displaced = displaced;
                 best = Some(other);

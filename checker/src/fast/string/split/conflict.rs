@@ -23,6 +23,7 @@ pub(super) fn find<'a>(
             _ => longest = Some(read),
         }
     }
+
     let placed =
         reads.iter().map(|read| LayeredCall { layer: read.string.len() as u64, span: read.span });
     if let LayerOrderResult::Conflict { early, late } = arrange(placed.collect(), budget)? {
@@ -30,6 +31,7 @@ pub(super) fn find<'a>(
         let both = reads.iter().filter(|read| [early.span, late.span].contains(&read.span));
         return Ok(Err(with_appends(appends, &both.copied().collect::<Vec<Read<'_>>>())));
     }
+
     if let Some(calls) = wrong_length(texts, appends, reads, budget)? {
         return Ok(Err(calls));
     }

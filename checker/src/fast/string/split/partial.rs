@@ -124,6 +124,7 @@ impl<'a> Sweep<'a> {
             budget.hold(
                 bytes_per_partial * self.partials.len() as u64 + 8 * self.steps.len() as u64,
             )?;
+
             match event {
                 Event::AppendStarts(append) => {
                     let has_slot = self.start(append);
@@ -144,6 +145,7 @@ impl<'a> Sweep<'a> {
                     self.end(append);
                 }
             }
+
             if self.partials.is_empty() {
                 return Ok(None);
             }
@@ -199,6 +201,7 @@ impl<'a> Sweep<'a> {
         };
         let (mut done, mut unfinished): (Vec<Partial>, Vec<Partial>) =
             std::mem::take(&mut self.partials).into_iter().partition(is_done);
+
         // Extend the shortest partial solutions first, so that `keep_best` sees all solutions of
         // one length together.
         while let Some(shortest) = unfinished.iter().map(|partial| partial.length).min() {
@@ -217,6 +220,7 @@ impl<'a> Sweep<'a> {
                 }
             }
         }
+
         keep_best(&mut done, self.width);
         self.partials = done;
         Ok(())
@@ -258,6 +262,7 @@ impl<'a> Sweep<'a> {
                 extended
             }
         };
+
         // Every open append whose last possible place has been passed must be in use.
         let mut passed = self.deadlines.iter().take_while(|(last, _)| *last < new_length);
         passed.all(|(_, slot)| has(&extended.used, *slot)).then_some(extended)

@@ -44,6 +44,7 @@ impl Places {
             last: Vec::with_capacity(appends.len()),
             shortest,
         };
+
         for place in 0..string.len() {
             // No text extends across the end of a read.
             let rest = &string.as_bytes()[place..next_end[place + 1]];
@@ -53,6 +54,7 @@ impl Places {
                 places.of[text as usize].push(place as u32);
             }
         }
+
         for append in appends {
             let last = places.last_position(append);
             places.last.push(last);

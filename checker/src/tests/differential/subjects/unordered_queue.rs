@@ -86,12 +86,14 @@ impl Subject<Queue> for UnorderedQueues {
         let draw = &mut Draw::new(self.seed);
         let wrong_percent = [0, 10, 25][(self.seed % 3) as usize];
         let answered = |call: &Call<Queue>| call.answer.is_some();
+
         if let Some(last) = calls.iter().rposition(answered)
             && draw.percent(50)
             && !matches!(calls[last].op, Op::Enqueue(_))
         {
             calls[last].op = Op::LastDrain;
         }
+
         let moment = |call: &Call<Queue>, draw: &mut Draw| {
             let end = call.answer.as_ref().map_or(call.start + 9, |answer| answer.end);
             call.start + draw.below(1 + end.saturating_sub(call.start))
@@ -99,12 +101,14 @@ impl Subject<Queue> for UnorderedQueues {
         let mut order: Vec<(u64, usize)> =
             calls.iter().enumerate().map(|(place, call)| (moment(call, draw), place)).collect();
         order.sort_unstable();
+
         let mut items: Vec<u8> = self.initial().items().copied().collect();
         for (_, place) in order {
             let happens = calls[place].answer.is_some() || draw.percent(60);
             if !happens {
                 continue;
             }
+
             let any = |items: &mut Vec<u8>, draw: &mut Draw| {
                 let at = draw.below(items.len().max(1) as u64) as usize;
                 (!items.is_empty()).then(|| items.swap_remove(at))
@@ -122,6 +126,7 @@ impl Subject<Queue> for UnorderedQueues {
                 }
                 Op::LastDrain => Ret::Items(std::mem::take(&mut items)),
             };
+
             if draw.percent(wrong_percent) {
                 match &mut ret {
                     Ret::Done => {}
@@ -130,6 +135,7 @@ impl Subject<Queue> for UnorderedQueues {
                     Ret::Items(items) => items.push(1 + draw.below(9) as u8),
                 }
             }
+
             let answer = calls[place].answer.take();
             calls[place].answer = answer.map(|Answer { end, .. }| Answer { end, ret });
         }

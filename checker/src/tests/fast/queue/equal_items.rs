@@ -101,6 +101,7 @@ fn large(of: Large, seed: u64) -> Vec<Call<Plain>> {
     let mut free: Vec<u64> = (0..of.clients as u64).collect();
     let mut moments = Vec::new();
     let mut calls = Vec::new();
+
     for index in 0..of.operations {
         let next = (0..of.clients).min_by_key(|client| free[*client]).expect("there are clients");
         let start = free[next] + 1;
@@ -111,6 +112,7 @@ fn large(of: Large, seed: u64) -> Vec<Call<Plain>> {
         if happens || draw.percent(50) {
             moments.push((start + draw.below(length + 1), index as usize));
         }
+
         let op = match draw.percent(51) {
             true => Op::Enqueue(draw.below(of.items)),
             false => Op::Dequeue,
@@ -118,6 +120,7 @@ fn large(of: Large, seed: u64) -> Vec<Call<Plain>> {
         let answer = happens.then_some(Answer { end: start + length, ret: Ret::Done });
         calls.push(Call { index, process: index, start, op, answer });
     }
+
     moments.sort_unstable();
     let mut queue = EMPTY;
     for (_, place) in moments {
@@ -150,6 +153,7 @@ fn a_planted_wrong_answer_is_found() {
     for (seed, items) in [(1, 100), (2, 1_000)] {
         let of = Large { clients: 100, operations: 5_000, items, unknown_percent: 0 };
         let mut calls = large(of, seed);
+
         let is_taken = |place: &usize| {
             let answer = calls[*place].answer.as_ref();
             matches!(answer.map(|answer| &answer.ret), Some(Ret::Item(Some(_))))
@@ -157,6 +161,7 @@ fn a_planted_wrong_answer_is_found() {
         let taken: Vec<usize> = (0..calls.len()).filter(is_taken).collect();
         let middle = taken[taken.len() / 2];
         let other = taken[taken.len() / 2 + 500];
+
         let ret = |place: usize| calls[place].answer.as_ref().map(|answer| answer.ret.clone());
         let (first, second) = (ret(middle), ret(other));
         assert_ne!(first, second, "nothing would be wrong");
@@ -164,6 +169,7 @@ fn a_planted_wrong_answer_is_found() {
             let answer = calls[place].answer.as_mut().expect("it was answered");
             answer.ret = ret.expect("it was answered");
         }
+
         assert!(proof(&calls).len() < 500);
     }
 }

@@ -108,6 +108,7 @@ fn history(seed: u64, clients: u64, operations: usize, items: Option<u64>) -> Ve
     let mut calls: Vec<Call<Plain>> = Vec::with_capacity(operations + 1);
     let mut free: Vec<u64> = vec![0; clients as usize];
     let mut moments = Vec::with_capacity(operations);
+
     for place in 0..operations {
         let client = draw.below(clients) as usize;
         let start = free[client] + 1;
@@ -122,6 +123,7 @@ fn history(seed: u64, clients: u64, operations: usize, items: Option<u64>) -> Ve
         let answer = (!draw.percent(5)).then_some(Answer { end, ret: Ret::Done });
         calls.push(Call { index: place as u64, process: place as u64, start, op, answer });
     }
+
     moments.sort_unstable();
     let mut queue: Vec<u64> = Vec::new();
     for (_, place) in moments {
@@ -138,6 +140,7 @@ fn history(seed: u64, clients: u64, operations: usize, items: Option<u64>) -> Ve
             }
         }
     }
+
     let end = free.into_iter().max().unwrap_or(0);
     let mut last = last_drain(end + 1, &queue);
     last.index = operations as u64;

@@ -37,6 +37,7 @@ pub(crate) fn busy<S: Spec>(
     let mut now = 0;
     let mut fresh = family.clients;
     let mut processes: Vec<u64> = (0..family.clients).collect();
+
     while let Some((time, client, next)) = events.pop_first() {
         // All events have different times.
         now = time.max(now + 1);
@@ -50,6 +51,7 @@ pub(crate) fn busy<S: Spec>(
                 let process = processes[client as usize];
                 calls.push(Call { index: number as u64, process, start: now, op, answer: None });
                 answers.push(None);
+
                 if draw.percent(family.unknown_percent) {
                     processes[client as usize] = fresh;
                     fresh += 1;

@@ -69,6 +69,7 @@ impl<'a> Logs<'a> {
             by_value: Table::default(),
             odd_reads: Table::default(),
         };
+
         for read in &history.odd_reads {
             new.odd_reads.entry(read.txn).or_default().push(read);
         }
@@ -79,12 +80,14 @@ impl<'a> Logs<'a> {
                 new.collect_writes(txn);
             }
         }
+
         for write in 0..new.writes.len() {
             new.enter(Source::Written, write as u32, new.writes[write].point);
         }
         if needs_reads {
             new.enter_reads(budget)?;
         }
+
         budget.reserve(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
         Ok(new)
     }

@@ -32,6 +32,7 @@ pub(super) fn check(
     let Guarantees { own, carried } = guarantees;
     let needs_reads = own.contains(&Source::Read) || carried == Some(Source::Read);
     let logs = Logs::new(history, needs_reads, budget)?;
+
     // Lists show the order of their writes. For registers, the check has to build that order.
     let mut order = (history.data_type == DataType::Register).then(|| WriteOrder::new(&logs));
     // A session that sees its own writes sees them in their order.
@@ -44,6 +45,7 @@ pub(super) fn check(
     {
         return Ok(Some(finding));
     }
+
     let mut transactions = Vec::from_iter(0..history.len() as TxnId);
     let session_of = |txn: &TxnId| logs.sessions[*txn as usize];
     sort::by_key(&mut transactions, |txn| session_of(txn).into());
@@ -64,6 +66,7 @@ fn check_session(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Finding>, Halt> {
     order.iter_mut().for_each(WriteOrder::forget_reads);
+
     // The longest past of each session that has become visible.
     let mut visible = BTreeMap::<TxnId, Past>::new();
     for (point, key, access) in session.iter().flat_map(|txn| logs.accesses(*txn)) {
@@ -72,9 +75,11 @@ fn check_session(
         if operation == 0 && !own.contains(&Source::Read) {
             visible.clear();
         }
+
         let Access::Read(values) = access else { continue };
         budget.spend((1 + values.len() + visible.len()) as u64)?;
         let shown = logs.writes_of(key, &values);
+
         if let (Some(source), Some(&write)) = (carried, shown.last()) {
             let mut past = Past { via: Some((write, reader)), ..logs.before(source, write) };
             // The writes of one transaction to different keys may become visible in any order.
@@ -87,6 +92,7 @@ fn check_session(
                 *longest = past;
             }
         }
+
         let pasts = own
             .iter()
             .map(|&source| Past { source, point, via: None })
@@ -124,6 +130,7 @@ fn check_contents(
             }
         }
     }
+
     let source = carried?;
     // How many entries of each session's log are known to come earlier in the list.
     let mut checked = Table::<TxnId, usize>::default();

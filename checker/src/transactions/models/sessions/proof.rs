@@ -111,6 +111,7 @@ fn finding(mut cases: Vec<Case>, others: Vec<TxnId>) -> Finding {
         }
         _ => None,
     };
+
     if cases.iter().any(|case| case.len() == 1) {
         cases.truncate(1);
     }

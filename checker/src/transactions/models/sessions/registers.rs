@@ -102,10 +102,12 @@ impl<'a> WriteOrder<'a> {
     ) -> Result<Option<Finding>, Halt> {
         let entries = self.logs.entries(past, self.logs.writes[write as usize].key);
         let own_index = self.logs.index(past, write).unwrap_or(usize::MAX).min(entries.len());
+
         // One helper vertex stands for the entries before `write`. A later helper follows `write`
         // itself, so each later entry needs an edge from its own write.
         let helper = entries[..own_index].last().map(|entry| entry.number);
         let later_writes = entries.iter().skip(own_index + 1).map(|entry| entry.write);
+
         for from in later_writes.chain(helper) {
             budget.spend(1)?;
             if let Some(path) = self.order.path(write, from, |_| true, budget)? {
@@ -121,6 +123,7 @@ impl<'a> WriteOrder<'a> {
                 cycle.insert(0, Constraint { earlier, later: write, past, reader });
                 return Ok(Some(proof::no_order(self.logs, &cycle)));
             }
+
             self.causes.insert(self.order.graph.edges.len() as u32, (past, reader));
             self.order.add(from, write, Kind::Write, NONE, budget)?;
             self.order.moved.clear();

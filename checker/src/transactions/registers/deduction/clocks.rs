@@ -108,6 +108,7 @@ impl Clocks {
                 if is_counted {
                     continue;
                 }
+
                 raise(&mut clock, self.of(source));
                 if let Some((process, number)) = spot {
                     clock[process] = number;

@@ -34,6 +34,7 @@ impl Walk {
             if tried.iter().any(|other| other.is_like(&prefix)) {
                 continue;
             }
+
             for next in self.after_due(&prefix, end, budget)? {
                 let later = prefixes.entry(self.next_end(&next)).or_default();
                 defer(next, later, width);
@@ -114,10 +115,12 @@ impl Walk {
                 items.push(PricedAdd { add: *add, amount, cost: (-price) as f32 });
             }
         }
+
         let Some(sum) = usize::try_from(sum).ok().filter(|sum| *sum <= MOST_SUM) else {
             return Ok(Vec::new());
         };
         budget.spend((items.len() * (sum + 1)) as u64 / 16)?;
+
         let is_negative = |add: &u32| self.calls[*add as usize].amount < 0;
         // The adds to apply are the positive ones that were chosen and the negative ones that were
         // not.
