@@ -267,14 +267,34 @@ mod tests {
     fn a_position_inside_a_gap_is_drawn_apart_from_both_ends() {
         let timeline = Timeline { length: 1020, gaps: vec![(10, 1010)], ..Timeline::default() };
         let axis = Axis { timeline: &timeline, width: 25 };
-        assert_eq!([10, 11, 1009, 1010].map(|at| axis.column(at)), [10, 11, 13, 14]);
+        assert_eq!(
+            [10, 11, 1009, 1010].map(|at| axis.column(at)),
+            [10, 11, 13, 14],
+            "columns 10 and 14 are the ends of the gap"
+        );
     }
 
     #[test]
     fn only_long_gaps_between_operations_are_compressed() {
-        assert_eq!(gaps(&[(0, 10), (30, 40)]), []);
-        assert_eq!(gaps(&[(0, 900), (5, 10), (905, 910)]), []);
-        assert_eq!(gaps(&[(0, 10), (900, 910)]), [(10, 900)]);
-        assert_eq!(gaps(&[(0, 10), (900, 910), (2000, 2010)]), [(10, 900), (910, 2000)]);
+        assert_eq!(
+            gaps(&[(0, 10), (30, 40)]),
+            [],
+            "the gap is no longer than the rest of the axis"
+        );
+        assert_eq!(
+            gaps(&[(0, 900), (5, 10), (905, 910)]),
+            [],
+            "the first operation covers the time after the second"
+        );
+        assert_eq!(
+            gaps(&[(0, 10), (900, 910)]),
+            [(10, 900)],
+            "the gap is far longer than the operations"
+        );
+        assert_eq!(
+            gaps(&[(0, 10), (900, 910), (2000, 2010)]),
+            [(10, 900), (910, 2000)],
+            "both gaps are far longer than the operations"
+        );
     }
 }

@@ -145,7 +145,7 @@ mod tests {
                                     assert!(x.layer <= y.layer && !precedes(&y, &x), "{calls:?}");
                                 }
                             }
-                            assert_eq!(order.len(), 3);
+                            assert_eq!(order.len(), 3, "the order holds every call");
                         }
                         LayerOrderResult::Conflict { early, late } => {
                             conflicts += 1;
@@ -162,13 +162,16 @@ mod tests {
         }
 
         println!("{orders} sets of layered calls in order, {conflicts} in conflict");
-        assert!(orders > 10_000 && conflicts > 5_000);
+        assert!(
+            orders > 10_000 && conflicts > 5_000,
+            "both outcomes are common enough to be tested"
+        );
     }
 
     #[test]
     fn the_budget_is_asked() {
         let calls: Vec<LayeredCall> = (0..100).map(|call| placed(call, 0, 0, 9)).collect();
         let mut budget = Budget::new(Limits { steps: 50, ..Limits::default() }, &|| false);
-        assert!(arrange(calls, &mut budget).is_err());
+        assert!(arrange(calls, &mut budget).is_err(), "100 calls take more than 50 steps");
     }
 }

@@ -126,7 +126,8 @@ fn check_with_tokens(
 ) -> Result<Finding, Halt> {
     const NAME: &str = "lock by tokens";
     holds.sort_by_key(|hold| (hold.token, hold.acquire.start));
-    if let Some(first) = holds.first().filter(|first| first.token <= token) {
+    let is_stale = |hold: &&Hold| hold.token.zip(token).is_some_and(|(own, last)| own <= last);
+    if let Some(first) = holds.first().filter(is_stale) {
         return Ok(illegal(NAME, [first.acquire]));
     }
 

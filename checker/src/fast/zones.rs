@@ -144,7 +144,7 @@ mod tests {
                             assert!(b.first_end >= a.last_start, "{zones:?} {order:?}");
                         }
                     }
-                    assert_eq!(order.len(), zones.len());
+                    assert_eq!(order.len(), zones.len(), "the order holds every zone");
                 }
                 Err((a, b)) => {
                     conflicts += 1;
@@ -154,6 +154,9 @@ mod tests {
         }
 
         println!("{orders} sets of zones in order, {conflicts} in conflict");
-        assert!(orders > 10_000 && conflicts > 10_000);
+        assert!(
+            orders > 10_000 && conflicts > 10_000,
+            "both outcomes are common enough to be tested"
+        );
     }
 }

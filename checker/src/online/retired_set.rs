@@ -64,7 +64,7 @@ mod tests {
             assert!(retired.insert(number));
         }
 
-        assert!(!retired.insert(7));
+        assert!(!retired.insert(7), "7 is retired already");
         // The ranges are 0, 5 to 9, and the greatest number.
         assert_eq!(retired.0.len(), 3, "{retired:?}");
 

@@ -412,7 +412,11 @@ impl Walk<'_> {
                 // A slow write began earlier, but was still open when the present source began.
                 let at = |index: u32| candidates.operations.get(index as usize);
                 let source_start = at(source).map(|write| write.start);
-                let overlaps = |index: &u32| at(*index).map(|write| write.end) >= source_start;
+                let overlaps = |index: &u32| match source_start {
+                    Some(start) => at(*index).is_some_and(|write| write.end >= start),
+                    // The initial value has no start.
+                    None => true,
+                };
                 let (earlier, _) = candidates.around(read, source);
                 earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| random.below(16))
             }

@@ -159,7 +159,7 @@ mod tests {
         let fields = [0, 1].map(|shift| BitField { word: 0, shift, mask: 1 });
         let mut memo = Memo::default().renew(1, 3, Some(&fields));
 
-        assert!(memo.add(5, 1, &[0b1, 0b10, 0b01]).0);
+        assert!(memo.add(5, 1, &[0b1, 0b10, 0b01]).0, "the first");
         assert!(!memo.add(5, 1, &[0b1, 0b10, 0b01]).0, "the same");
         assert!(!memo.add(5, 1, &[0b1, 0b00, 0b11]).0, "absorbs less, used more");
         assert!(memo.add(5, 1, &[0b1, 0b10, 0b10]).0, "used another");
@@ -168,7 +168,7 @@ mod tests {
         assert!(memo.add(6, 1, &[0b1, 0b10, 0b01]).0, "another moment");
         assert!(memo.add(5, 1, &[0b0, 0b10, 0b01]).0, "another set");
 
-        assert_eq!(memo.len(), 6);
+        assert_eq!(memo.len(), 6, "only the configurations that were new are kept");
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
             }
         }
 
-        assert!(memo.bytes() >= 5_000 * 40);
+        assert!(memo.bytes() >= 5_000 * 40, "each configuration takes at least 40 bytes");
 
         let mut memo = memo.renew(1, 2, Some(&[]));
         assert_eq!(memo.len(), 0);

@@ -169,6 +169,6 @@ mod tests {
         part.remove(70);
         assert!(part.is_subset_of(&whole).0 && !whole.is_subset_of(&part).0);
         part.add(128);
-        assert_eq!(part.is_subset_of(&whole), (false, 3));
+        assert_eq!(part.is_subset_of(&whole), (false, 3), "the difference is in the third word");
     }
 }

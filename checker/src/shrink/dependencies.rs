@@ -194,7 +194,7 @@ impl CallDependencies {
             // Calls are sorted by start and mutators by end, so one cursor serves all calls.
             while uses_shields
                 && let Some(&mutator) = self.mutators.get(ended_mutators)
-                && self.items[mutator].end < Some(item.start)
+                && self.items[mutator].end.is_some_and(|end| end < item.start)
             {
                 if kept.contains(mutator) {
                     latest_shield_start = latest_shield_start.max(self.items[mutator].start);

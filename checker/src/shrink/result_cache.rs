@@ -74,15 +74,15 @@ mod tests {
         let mut cache = ResultCache::default();
         let says = |cache: &ResultCache, members: &[usize]| cache.is_illegal(&set(members)).0;
 
-        assert_eq!(says(&cache, &[1]), None);
+        assert_eq!(says(&cache, &[1]), None, "nothing is recorded yet");
 
         cache.record(&set(&[1, 2, 3]), false);
         cache.record(&set(&[1, 4, 5, 6]), true);
-        assert_eq!(says(&cache, &[1, 2, 3]), Some(false));
-        assert_eq!(says(&cache, &[2, 3]), Some(false));
-        assert_eq!(says(&cache, &[1, 2, 3, 4]), None);
-        assert_eq!(says(&cache, &[1, 4, 5]), None);
-        assert_eq!(says(&cache, &[1, 2, 4, 5, 6]), Some(true));
+        assert_eq!(says(&cache, &[1, 2, 3]), Some(false), "the legal set itself");
+        assert_eq!(says(&cache, &[2, 3]), Some(false), "a part of the legal set");
+        assert_eq!(says(&cache, &[1, 2, 3, 4]), None, "a superset of a legal set may be illegal");
+        assert_eq!(says(&cache, &[1, 4, 5]), None, "a part of an illegal set may be legal");
+        assert_eq!(says(&cache, &[1, 2, 4, 5, 6]), Some(true), "it contains the illegal set");
 
         cache.record(&set(&[4, 5]), true);
         // The larger illegal set is dropped, because it contains the new one.
@@ -99,11 +99,19 @@ mod tests {
         }
 
         let says: Vec<_> = (0..6).map(|item| cache.is_illegal(&set(items, &[item])).0).collect();
-        assert_eq!(says, [None, None, Some(false), Some(false), Some(false), Some(false)]);
+        assert_eq!(
+            says,
+            [None, None, Some(false), Some(false), Some(false), Some(false)],
+            "only the last four sets fit"
+        );
 
         let large = 64 * (MOST_WORDS + 1);
         let mut cache = ResultCache::default();
         cache.record(&set(large, &[1]), false);
-        assert_eq!(cache.is_illegal(&set(large, &[1])).0, None);
+        assert_eq!(
+            cache.is_illegal(&set(large, &[1])).0,
+            None,
+            "a set that exceeds the whole cache is not kept"
+        );
     }
 }

@@ -120,7 +120,10 @@ fn all_histories_of_three_operations_of_two_processes() {
     });
 
     println!("{count} histories of 3 operations of 2 processes, {illegal} illegal: all agree");
-    assert!(count > 100_000 && illegal > 10_000);
+    assert!(
+        count > 100_000 && illegal > 10_000,
+        "enough histories were tried, and enough were illegal"
+    );
 }
 
 /// Checks a history with the search alone, without shrinking.
@@ -242,7 +245,7 @@ fn shapes_change_no_verdict_on_larger_histories() {
     println!(
         "{rounds} random histories of up to 50 operations, {illegal} illegal: shapes change nothing"
     );
-    assert!(illegal > 100);
+    assert!(illegal > 100, "enough illegal histories were compared");
 }
 
 #[test]
@@ -284,10 +287,10 @@ fn a_mismatch_may_need_a_write_that_nobody_read() {
         super::unknown(2, Op::Write(2)),
         super::call(4, 5, Op::Cas(Some(1), 9), Ret::Mismatch),
     ];
-    assert!(is_valid(&EMPTY, &trap));
+    assert!(is_valid(&EMPTY, &trap), "the unknown write of 2 explains the mismatch");
 
     let without: Vec<Call<Plain>> = [trap[0].clone(), trap[2].clone()].into();
-    assert!(!is_valid(&EMPTY, &without));
+    assert!(!is_valid(&EMPTY, &without), "the register holds 1, so the comparison must succeed");
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
     });
 
     println!("{size} operations with calls that touch: {legal} legal, {illegal} illegal");
-    assert!(legal > 1_000 && illegal > 1_000);
+    assert!(legal > 1_000 && illegal > 1_000, "both verdicts are common enough to be tested");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn legal_until_answers_are_exchanged<S: Spec>(
     for tick in [1, LENGTH / 10, LENGTH, 20 * LENGTH] {
         let mut calls = calls.to_vec();
         round(&mut calls, tick);
-        assert_eq!(has_touching_calls(&calls), tick > 1);
+        assert_eq!(has_touching_calls(&calls), tick > 1, "only rounded times make calls touch");
         let judgement = judge(initial, &calls);
         assert_eq!(judgement.ruling, Verdict::Valid, "tick {tick}: {judgement:?}");
 
@@ -230,5 +230,9 @@ fn coordinates_may_reach_the_end_of_all_numbers() {
     }
 
     let judgement = judge(&Queue(VecDeque::new()), &calls);
-    assert_eq!((judgement.ruling, judgement.algorithms["queue"]), (Verdict::Valid, 1));
+    assert_eq!(
+        (judgement.ruling, judgement.algorithms["queue"]),
+        (Verdict::Valid, 1),
+        "the algorithm for queues decides the one key"
+    );
 }

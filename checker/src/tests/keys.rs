@@ -21,7 +21,11 @@ fn each_key_begins_with_its_own_state() {
         calls: read_of_three(),
     };
     let judgement = linearizable_keys(parts(), &load, &options());
-    assert_eq!((judgement.partitions, judgement.valid), (2, 1));
+    assert_eq!(
+        (judgement.partitions, judgement.valid),
+        (2, 1),
+        "only key a begins with the 3 that is read"
+    );
     assert_eq!(judgement.violations[0].key.as_deref(), Some("b"));
 }
 
@@ -29,5 +33,9 @@ fn each_key_begins_with_its_own_state() {
 fn without_states_of_their_own_all_keys_begin_alike() {
     let load = |()| read_of_three();
     let judgement = linearizable_parts(&Register(Some(3)), parts(), &load, &options());
-    assert_eq!((judgement.ruling, judgement.valid), (Verdict::Valid, 2));
+    assert_eq!(
+        (judgement.ruling, judgement.valid),
+        (Verdict::Valid, 2),
+        "both keys begin with the 3 that is read"
+    );
 }

@@ -31,10 +31,13 @@ fn with(limits: Limits, stop: &(dyn Fn() -> bool + Sync)) -> CheckResult {
 fn steps_are_kept() {
     let judgement = with(Limits { steps: 100_000, ..Limits::default() }, &|| false);
     assert_eq!(judgement.ruling, Verdict::Unknown);
-    assert_eq!((judgement.partitions, judgement.valid), (1, 0));
+    assert_eq!((judgement.partitions, judgement.valid), (1, 0), "the only key is undecided");
     let unknown = &judgement.unknown[0];
     assert_eq!(unknown.reason, "the search budget of 100000 steps is spent");
-    assert!((1_000..=100_000).contains(&unknown.explored));
+    assert!(
+        (1_000..=100_000).contains(&unknown.explored),
+        "the search made progress, but each configuration costs a step"
+    );
     assert!(unknown.reached.ends_with(" of 41 answered operations were put in order"));
 }
 
@@ -86,8 +89,12 @@ fn a_violation_found_in_time_is_not_lost_when_the_shrink_is_stopped() {
     let judgement = linearizable(&EMPTY, calls.to_vec(), &Options { stop: &stop, ..options() });
 
     assert_eq!(judgement.ruling, Verdict::Invalid);
-    assert!(!judgement.violations[0].exact);
-    assert_eq!(judgement.violations[0].operations, [0, 2]);
+    assert!(!judgement.violations[0].exact, "shrinking was stopped");
+    assert_eq!(
+        judgement.violations[0].operations,
+        [0, 2],
+        "the write, and the read that misses it"
+    );
 }
 
 /// A register that panics if the value 13 is written.
@@ -210,7 +217,7 @@ fn a_key_that_panics_is_unknown_and_named_and_the_others_are_decided() {
         let initial = Keyed(PanicsOnThirteen(EMPTY));
         let judgement = linearizable(&initial, good(), &options);
         assert_eq!(judgement.ruling, Verdict::Unknown);
-        assert_eq!((judgement.partitions, judgement.valid), (3, 2));
+        assert_eq!((judgement.partitions, judgement.valid), (3, 2), "only key b panics");
         assert_eq!(judgement.unknown[0].key.as_deref(), Some("b"));
         assert_eq!(judgement.unknown[0].reason, "the check panicked: thirteen");
 
@@ -235,7 +242,11 @@ fn keys_do_not_see_each_other() {
         keyed("b", super::call(2, 3, Op::Read, Ret::Value(None))),
     ];
     let judgement = linearizable(&Keyed(EMPTY), calls, &options());
-    assert_eq!((judgement.ruling, judgement.valid), (Verdict::Valid, 2));
+    assert_eq!(
+        (judgement.ruling, judgement.valid),
+        (Verdict::Valid, 2),
+        "the write to a does not show on b"
+    );
     assert_eq!(judgement.message, "2 of 2 keys are legal");
 }
 
@@ -316,5 +327,5 @@ fn the_largest_coordinates_are_coordinates() {
 
     let write = super::call(0, u64::MAX - 1, Op::Write(1), Ret::Done);
     let read = super::call(u64::MAX, u64::MAX, Op::Read, Ret::Value(None));
-    assert!(!super::is_valid(&EMPTY, &[write, read]));
+    assert!(!super::is_valid(&EMPTY, &[write, read]), "the write ended before the read began");
 }

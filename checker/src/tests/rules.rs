@@ -63,7 +63,10 @@ fn rules_change_no_verdict_on_small_histories() {
     }
 
     println!("{rounds} small histories, {illegal} illegal: no rule changes a verdict");
-    assert!(illegal > rounds / 10 && illegal < rounds * 9 / 10);
+    assert!(
+        illegal > rounds / 10 && illegal < rounds * 9 / 10,
+        "both verdicts are common enough to be tested"
+    );
 }
 
 #[test]
@@ -84,7 +87,7 @@ fn rules_change_no_verdict_on_larger_histories() {
     }
 
     println!("{rounds} larger histories, {illegal} illegal: no rule changes a verdict");
-    assert!(illegal > rounds / 50);
+    assert!(illegal > rounds / 50, "enough illegal histories were compared");
 }
 
 /// A search that finds a legal order after switching to sweeps replays its moves to rebuild the
@@ -128,5 +131,5 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
     }
 
     println!("{tried} limits, {found_early} of them enough");
-    assert!(found_early >= 60);
+    assert!(found_early >= 60, "for each of the 60 seeds, at least the highest limit is enough");
 }

@@ -99,7 +99,11 @@ fn what_is_not_decided_is_unknown() {
         assert_eq!(report.levels[0].undecided, Some(Undecided::Halted(halt)));
     }
 
-    assert_eq!(check_all(&history).levels[0].ruling, Verdict::Valid);
+    assert_eq!(
+        check_all(&history).levels[0].ruling,
+        Verdict::Valid,
+        "the history is legal, so only the limits left it unknown"
+    );
 }
 
 /// Completes a transaction that read `value` as the only value of key 0.
@@ -155,7 +159,10 @@ fn levels_have_names() {
         assert_eq!(Level::from_name(level.name()), Some(level));
         assert!(Level::StrictSerializable.implies(level));
     }
-    assert!(!Level::SnapshotIsolation.implies(Level::Serializable));
+    assert!(
+        !Level::SnapshotIsolation.implies(Level::Serializable),
+        "snapshot isolation allows write skew"
+    );
 }
 
 /// Fifty transactions append to a list. The last of them misses an append that the first made to
@@ -176,7 +183,11 @@ fn a_cycle_skips_the_appends_in_between() {
     }
 
     let report = check(&history, &[Level::Serializable], Limits::default(), &|| false);
-    assert_eq!(report.anomalies[0].transactions, [0, 49, 50]);
+    assert_eq!(
+        report.anomalies[0].transactions,
+        [0, 49, 50],
+        "the two ends of the cycle, and the read that shows their order"
+    );
 }
 
 /// The step limit is enough to find the stale read, but not to check the weaker levels afterwards.
@@ -193,5 +204,5 @@ fn a_violation_is_kept_if_weaker_levels_reach_the_limit() {
         let report = check(&history, &levels, Limits { steps, ..Limits::default() }, &|| false);
         [0, 1].map(|place| report.levels[place].ruling) == [Verdict::Invalid, Verdict::Unknown]
     });
-    assert!(is_kept);
+    assert!(is_kept, "some limit must suffice for the strict level alone");
 }

@@ -96,7 +96,7 @@ fn a_stale_read_is_proven_by_the_read_before_it() {
     let judgement = judge(&Counter(0), &calls);
 
     let violation = &judgement.violations[0];
-    assert_eq!(violation.operations, [1_998, 2_000]);
+    assert_eq!(violation.operations, [1_998, 2_000], "the last correct read, and the stale one");
     assert_eq!(violation.earlier, Some(Earlier { operations: 500, state: "500".to_owned() }));
     assert!(violation.exact);
 
@@ -144,7 +144,11 @@ fn without_an_earlier_read_what_had_ended_is_summed_up() {
     let mut calls: Vec<Call<Counter>> = (0..20).map(|n| add(2 * n, 2 * n + 1, 3)).collect();
     calls.extend([add(40, 50, 3), read(41, 42, 57)]);
     let violation = &judge(&Counter(0), &calls).violations[0];
-    assert_eq!(violation.operations, [41]);
+    assert_eq!(
+        violation.operations,
+        [41],
+        "the read alone, since it shows less than the 20 ended adds"
+    );
     assert_eq!(violation.earlier, Some(Earlier { operations: 20, state: "60".to_owned() }));
 }
 

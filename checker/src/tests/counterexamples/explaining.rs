@@ -92,7 +92,11 @@ fn operations_that_are_told_alike_are_numbered() {
     ];
 
     let violation = &judge(&EMPTY, &calls).violations[0];
-    assert_eq!(violation.operations, [0, 2, 4]);
+    assert_eq!(
+        violation.operations,
+        [0, 2, 4],
+        "the second cas needs the 3 that the first replaced"
+    );
     let text = violation.sentences.join(" ");
     assert!(text.contains("cas 3 → 4 (1 of 2)") && text.contains("cas 3 → 4 (2 of 2)"), "{text}");
     assert!(!text.contains("write 3 ("), "{text}");
@@ -108,7 +112,7 @@ fn what_may_have_happened_is_said() {
     ];
 
     let violation = &judge(&EMPTY, &calls).violations[0];
-    assert_eq!(violation.operations, [0, 2, 4, 6]);
+    assert_eq!(violation.operations, [0, 2, 4, 6], "the read of 2 proves that the cas happened");
     let text = violation.sentences.join("\n");
     assert!(text.contains("The outcome of cas 1 → 2 is unknown"), "{text}");
     assert!(text.contains("read → 1 cannot follow: it needs 1, finds 2."), "{text}");

@@ -77,5 +77,5 @@ fn sixty_calls_are_confirmed_and_one_more_is_not() {
     let most = chained(57);
     assert_eq!(most.ruling, Verdict::Invalid, "{most:?}");
     assert_eq!(most.violations[0].operations.len(), 60);
-    assert_eq!(chained(58).ruling, Verdict::Unknown);
+    assert_eq!(chained(58).ruling, Verdict::Unknown, "61 calls are too many to confirm");
 }

@@ -73,7 +73,7 @@ fn sound_sets_of_legal_histories_are_legal<S: Spec>(
 
                 let mut draft = Draft::default();
                 let is = dependencies.complete(&chosen, usize::MAX, &mut draft, budget).unwrap();
-                assert!(is || most < calls.len());
+                assert!(is || most < calls.len(), "only a window can lack a dependency");
                 let completed = is.then_some(draft.kept);
                 let without = without(&dependencies, &dependencies.all(), &chosen, budget);
 
@@ -91,7 +91,7 @@ fn sound_sets_of_legal_histories_are_legal<S: Spec>(
     }
 
     println!("{count} proper sound sets of legal histories: all legal");
-    assert!(count > 10_000);
+    assert!(count > 10_000, "enough proper subsets were tried");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
     }
 
     println!("{illegal} counterexamples, all illegal by every order");
-    assert!(illegal > 2_000);
+    assert!(illegal > 2_000, "enough illegal histories were shrunk");
     assert_eq!(inexact, 0);
 }
 
@@ -251,7 +251,10 @@ fn no_guess_accuses_a_legal_history() {
     }
 
     println!("{tried} guesses, {accused} counterexamples, none of a legal history");
-    assert!(tried > 1_000 && accused > 20);
+    assert!(
+        tried > 1_000 && accused > 20,
+        "enough guesses were tried, and some found a counterexample"
+    );
 }
 
 /// The shrinker skips some searches because of this property: if a sound set is legal, all its
@@ -292,7 +295,10 @@ fn sound_parts_of_legal_sound_sets_are_legal() {
     }
 
     println!("{parts} proper parts, {illegal} illegal: none of them of a legal set");
-    assert!(parts > 5_000 && illegal > 1_000);
+    assert!(
+        parts > 5_000 && illegal > 1_000,
+        "enough proper parts were tried, and enough were illegal"
+    );
 }
 
 /// Windows that share one summary of the earlier calls must give the same result as windows that

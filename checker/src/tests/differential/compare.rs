@@ -289,7 +289,11 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
     for violation in &judgement.violations {
         let chosen = |call: &&Call<S>| violation.operations.contains(&call.index);
         let part: Vec<Call<S>> = calls.iter().filter(chosen).cloned().collect();
-        assert_eq!(part.len(), violation.operations.len());
+        assert_eq!(
+            part.len(),
+            violation.operations.len(),
+            "every operation of the counterexample is in the history"
+        );
         assert_illegal(initial, &part, calls);
         let again = linearizable(initial, part, &options);
         assert_eq!(again.ruling, Verdict::Invalid, "judged again: {again:?} of {calls:#?}");
@@ -297,7 +301,7 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
 
     match judgement.ruling {
         Verdict::Valid => {
-            assert_eq!(judgement.orders.len(), judgement.partitions);
+            assert_eq!(judgement.orders.len(), judgement.partitions, "each key has an order");
             Some(true)
         }
         Verdict::Invalid => Some(false),

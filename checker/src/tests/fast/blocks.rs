@@ -78,7 +78,10 @@ fn all_histories_of_three_operations() {
     });
 
     println!("all histories of 3 operations: {tally:?}");
-    assert!(tally.legal > 10_000 && tally.illegal > 10_000);
+    assert!(
+        tally.legal > 10_000 && tally.illegal > 10_000,
+        "both verdicts are common enough to be tested"
+    );
     assert!(tally.declined < tally.count() / 7, "{tally:?}");
 }
 

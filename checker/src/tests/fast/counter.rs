@@ -177,7 +177,7 @@ fn what_it_cannot_decide_is_declined() {
     assert!(declined(i64::MAX, &[amount(0, 1)]), "it may overflow");
     assert!(declined(0, &[amount(0, i64::MAX / 2), amount(2, 1)]), "sums of sums may overflow");
     assert!(declined(0, &[add(5, 4)]), "it ends before it starts");
-    assert!(declined(0, &[add(0, u64::MAX)]));
+    assert!(declined(0, &[add(0, u64::MAX)]), "`u64::MAX` stands for a call that never ended");
 }
 
 /// The read shows a value that the counter cannot reach. The algorithm must not count up to that
@@ -193,9 +193,9 @@ fn absurd_reads_are_illegal_at_once() {
 fn the_counter_stays_in_its_range() {
     let mut counter = Counter(i64::MAX - 1);
     assert_eq!(counter.invoke(&Op::Add(1)), Ret::Done);
-    assert_eq!(counter.invoke(&Op::Add(1)), Ret::Overflow);
+    assert_eq!(counter.invoke(&Op::Add(1)), Ret::Overflow, "the counter is at its maximum");
     assert!(!counter.is_valid_step(&Op::Add(1), &Ret::Done));
-    assert_eq!(counter, Counter(i64::MAX));
+    assert_eq!(counter, Counter(i64::MAX), "an add that overflows changes nothing");
 }
 
 #[test]

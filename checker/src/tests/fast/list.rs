@@ -40,7 +40,10 @@ fn all_small_histories() {
     every(&menu, 4, |calls| tally.ask(&List(vec![]), calls));
 
     println!("all histories of 3 and of 4 operations of a list: {tally:?}");
-    assert!(tally.legal > 10_000 && tally.illegal > 100_000);
+    assert!(
+        tally.legal > 10_000 && tally.illegal > 100_000,
+        "both verdicts are common enough to be tested"
+    );
 }
 
 fn proof(calls: &[Call<Small>]) -> Vec<u32> {
@@ -179,10 +182,10 @@ fn a_long_list_takes_steps_in_proportion() {
 /// Lists are large, so they dominate the memory use of a search.
 #[test]
 fn lists_say_how_large_they_are() {
-    assert_eq!(List::<u64>(vec![]).heap_bytes(), 0);
-    assert_eq!(List(vec![0_u64; 100]).heap_bytes(), 800);
+    assert_eq!(List::<u64>(vec![]).heap_bytes(), 0, "an empty list allocates nothing");
+    assert_eq!(List(vec![0_u64; 100]).heap_bytes(), 800, "100 elements of 8 bytes");
     let two = Transactions([(key(0), vec![0_u64; 100]), (key(1), vec![0; 100])].into());
-    assert!(two.heap_bytes() >= 1_600);
+    assert!(two.heap_bytes() >= 1_600, "200 elements of 8 bytes");
 }
 
 #[test]
@@ -190,7 +193,11 @@ fn a_violation_is_told() {
     let calls = [append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1]), read(6, 7, &[1, 2])];
     let judgement = crate::tests::judge(&List(vec![]), &calls);
     assert_eq!(judgement.ruling, Verdict::Invalid);
-    assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
+    assert_eq!(
+        judgement.violations[0].operations,
+        [0, 2, 4],
+        "both appends, and the read that misses the second"
+    );
     let why = &judgement.violations[0].blocked[0].why;
     assert_eq!(why, "finds [1, 2], so the result would be read → [1, 2]");
 }
@@ -230,7 +237,10 @@ fn transactions_are_checked_whole_unless_each_has_one_key() {
     println!(
         "{rounds} histories of transactions, {illegal} illegal, {split} split, {declined} not lists"
     );
-    assert!(illegal > 1_000 && split > 1_000 && declined > 1_000);
+    assert!(
+        illegal > 1_000 && split > 1_000 && declined > 1_000,
+        "each kind of history is common enough to be tested"
+    );
 }
 
 #[test]
@@ -250,7 +260,11 @@ fn a_transaction_reads_what_it_appended() {
     let text = Lists::describe(&op, Some(&ret));
     assert_eq!(text, "append 1 to x, read x → [1], read y → [], append 2 to x");
 
-    assert_eq!(Lists::key(&op), None);
-    assert_eq!(Lists::key(&op[..2].to_vec()), Some("x".to_owned()));
-    assert_eq!(Lists::key(&vec![]), None);
+    assert_eq!(Lists::key(&op), None, "the transaction uses two keys");
+    assert_eq!(
+        Lists::key(&op[..2].to_vec()),
+        Some("x".to_owned()),
+        "its first two steps use only x"
+    );
+    assert_eq!(Lists::key(&vec![]), None, "an empty transaction uses no key");
 }

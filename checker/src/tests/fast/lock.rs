@@ -35,7 +35,10 @@ fn all_small_histories() {
     every(&menu, 4, |calls| tally.ask(&FREE, calls));
 
     println!("all histories of 3 and of 4 operations of a lock: {tally:?}");
-    assert!(tally.legal > 1_000 && tally.illegal > 30_000);
+    assert!(
+        tally.legal > 1_000 && tally.illegal > 30_000,
+        "both verdicts are common enough to be tested"
+    );
 }
 
 #[test]
@@ -54,7 +57,10 @@ fn all_timings_of_holds_of_three_owners() {
     }
 
     println!("all timings of two holds: {tally:?}");
-    assert!(tally.legal > 3_000 && tally.illegal > 50_000);
+    assert!(
+        tally.legal > 3_000 && tally.illegal > 50_000,
+        "both verdicts are common enough to be tested"
+    );
 }
 
 fn proof(calls: &[Call<Lock>]) -> Vec<u32> {
@@ -138,8 +144,8 @@ fn an_unknown_acquire_forbids_the_fewest_tokens() {
     assert!(rest(3) && !rest(2), "2 was taken, or nothing could have been released");
 
     let mut full = Lock { holder: None, token: Some(i64::MAX) };
-    assert_eq!(full.invoke(&Op::Acquire(1)), Ret::Refused);
-    assert_eq!(full.holder, None);
+    assert_eq!(full.invoke(&Op::Acquire(1)), Ret::Refused, "no greater token is left");
+    assert_eq!(full.holder, None, "a refused acquire takes no lock");
 }
 
 #[test]
@@ -166,7 +172,11 @@ fn a_violation_is_told() {
     let calls = [acquire(0, 1, 3, Some(33)), acquire(2, 3, 4, Some(34)), release(4, 5, 3)];
     let judgement = crate::tests::judge(&FREE, &calls);
     assert_eq!(judgement.ruling, Verdict::Invalid);
-    assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
+    assert_eq!(
+        judgement.violations[0].operations,
+        [0, 2, 4],
+        "the whole first hold, and the acquire within it"
+    );
     let blocked = &judgement.violations[0].blocked[0];
     assert_eq!(blocked.text, "acquire → 34");
     assert_eq!(blocked.why, "finds held by c3, token 33, so the result would be acquire refused");

@@ -170,7 +170,7 @@ fn proofs_are_the_pattern() {
 
     assert_eq!(with(&[dequeue(10, 11, Some(5))]), [2], "nobody enqueued it");
     let twice = [enqueue(10, 11, 5), dequeue(12, 13, Some(5)), dequeue(14, 15, Some(5))];
-    assert_eq!(with(&twice), [2, 3, 4]);
+    assert_eq!(with(&twice), [2, 3, 4], "one item came out twice");
     assert_eq!(with(&[dequeue(10, 11, Some(5)), enqueue(12, 13, 5)]), [2, 3], "before");
 
     let overtaken = [
@@ -179,7 +179,7 @@ fn proofs_are_the_pattern() {
         dequeue(14, 15, Some(6)),
         dequeue(16, 17, Some(5)),
     ];
-    assert_eq!(with(&overtaken), [2, 3, 4, 5]);
+    assert_eq!(with(&overtaken), [2, 3, 4, 5], "6 overtook 5");
     assert_eq!(with(&overtaken[..3]), [2, 3, 4], "one was lost");
 
     let chain = [
@@ -190,7 +190,11 @@ fn proofs_are_the_pattern() {
         dequeue(41, 50, Some(6)),
     ];
     assert_eq!(with(&chain), [2, 3, 4, 5, 6], "one was always there");
-    assert_eq!(with(&[enqueue(10, 11, 5), dequeue(12, 13, None)]), [2, 3]);
+    assert_eq!(
+        with(&[enqueue(10, 11, 5), dequeue(12, 13, None)]),
+        [2, 3],
+        "the queue was found empty while 5 was in it"
+    );
 }
 
 /// The counterexample shows the earliest violation.
@@ -203,7 +207,7 @@ fn the_first_violation_is_the_proof() {
         dequeue(6, 7, Some(9)),
         dequeue(8, 9, None),
     ];
-    assert_eq!(proof(&calls), [0, 1, 2]);
+    assert_eq!(proof(&calls), [0, 1, 2], "2 overtook 1 before the unknown item 9 came out");
 }
 
 /// Three items must have been dequeued, but there are only two dequeues of unknown outcome, and
@@ -220,7 +224,11 @@ fn unknown_dequeues_are_counted() {
         dequeue(10, 11, Some(4)),
         lost(12, Op::Dequeue),
     ];
-    assert_eq!(proof(&calls), [0, 1, 2, 3, 4, 5, 6]);
+    assert_eq!(
+        proof(&calls),
+        [0, 1, 2, 3, 4, 5, 6],
+        "the last unknown dequeue starts too late to count"
+    );
 
     calls.insert(0, lost(0, Op::Dequeue));
     let Finding::Legal { order, .. } = find(&EMPTY, &calls) else { panic!("three are enough") };
@@ -252,14 +260,17 @@ fn nothing_is_taken_before_its_enqueue_starts() {
     assert_eq!(proof(&calls(3)), [0, 1]);
     let found = find(&EMPTY, &calls(2));
     let Finding::Legal { order, .. } = found else { panic!("at once: {found:?}") };
-    assert_eq!(order, [1, 0]);
+    assert_eq!(order, [1, 0], "the enqueue comes first");
 }
 
 #[test]
 fn what_it_cannot_decide_is_declined() {
     let declined = |calls: &[Call<Plain>]| matches!(find(&EMPTY, calls), Finding::Declined(_));
     assert!(declined(&[enqueue(5, 4, 1)]), "it ends before it starts");
-    assert!(declined(&[enqueue(0, u64::MAX, 1), dequeue(1, 2, Some(1))]));
+    assert!(
+        declined(&[enqueue(0, u64::MAX, 1), dequeue(1, 2, Some(1))]),
+        "the greatest times are reserved for calls that never ended"
+    );
 }
 
 #[test]

@@ -53,7 +53,10 @@ fn all_small_histories() {
     every(&menu, 4, |calls| tally.ask(&empty(), calls));
 
     println!("all histories of 3 and of 4 operations of a set: {tally:?}");
-    assert!(tally.legal > 10_000 && tally.illegal > 100_000);
+    assert!(
+        tally.legal > 10_000 && tally.illegal > 100_000,
+        "both verdicts are common enough to be tested"
+    );
 }
 
 fn proof(calls: &[Call<Small>]) -> Vec<u32> {
@@ -125,15 +128,19 @@ fn a_large_set_takes_steps_in_proportion() {
 /// Sets are large, so they dominate the memory use of a search.
 #[test]
 fn a_set_says_how_large_it_is() {
-    assert_eq!(empty().heap_bytes(), 0);
-    assert!(Set((0..1_000_u64).collect()).heap_bytes() >= 8_000);
+    assert_eq!(empty().heap_bytes(), 0, "an empty set allocates nothing");
+    assert!(Set((0..1_000_u64).collect()).heap_bytes() >= 8_000, "1,000 elements of 8 bytes");
 }
 
 #[test]
 fn a_violation_is_told() {
     let judgement = crate::tests::judge(&empty(), &[add(0, 1, 1), add(2, 3, 2), read(4, 5, &[2])]);
     assert_eq!(judgement.ruling, Verdict::Invalid);
-    assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
+    assert_eq!(
+        judgement.violations[0].operations,
+        [0, 2, 4],
+        "both adds, and the read that misses the first"
+    );
     let why = &judgement.violations[0].blocked[0].why;
     assert_eq!(why, "finds {1, 2}, so the result would be read → {1, 2}");
 }
@@ -160,7 +167,7 @@ fn element_by_element_is_the_same() {
     }
 
     println!("10000 histories of a set element by element, {illegal} illegal");
-    assert!(illegal > 1_000 && illegal < 9_000);
+    assert!(illegal > 1_000 && illegal < 9_000, "both verdicts are common enough to be tested");
 }
 
 /// Chooses random operations on single elements, and none on the whole set.
@@ -245,7 +252,10 @@ fn a_call_of_unknown_outcome_changes_an_element_once() {
     assert!(matches!(find(&empty(), &once), Finding::Legal { order, .. } if order == [0, 1, 2, 3]));
 
     let twice = [&once[..], &[read(8, 9, &[1])]].concat();
-    assert!(!matches!(find(&empty(), &twice), Finding::Legal { .. }));
+    assert!(
+        !matches!(find(&empty(), &twice), Finding::Legal { .. }),
+        "one add cannot have happened twice"
+    );
     assert_eq!(crate::tests::judge(&empty(), &twice).ruling, Verdict::Invalid);
 }
 
@@ -308,7 +318,10 @@ fn busy_sets_are_decided() {
                     let part: Vec<_> =
                         proof.iter().map(|place| calls[*place as usize].clone()).collect();
                     assert!(part.len() < 1_500, "{}", part.len());
-                    assert!(matches!(find(&initial, &part), Finding::Illegal { .. }));
+                    assert!(
+                        matches!(find(&initial, &part), Finding::Illegal { .. }),
+                        "the proof is illegal on its own"
+                    );
                     illegal += 1;
                 }
             }

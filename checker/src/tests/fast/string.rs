@@ -280,7 +280,7 @@ fn unexplained_reads_are_wrong_in_every_order() {
     }
 
     println!("{illegal} illegal histories of few texts, {found} with an unexplained read");
-    assert!(found * 2 > illegal);
+    assert!(found * 2 > illegal, "most illegal histories have a read that is wrong on its own");
 }
 
 /// Chooses random operations. The number selects the kind: two texts and a few writes, texts that
@@ -352,7 +352,11 @@ fn a_violation_is_told() {
     let judgement =
         crate::tests::judge(&empty(), &[append(0, 1, "a,"), append(2, 3, "b,"), read(4, 5, "b,")]);
     assert_eq!(judgement.ruling, Verdict::Invalid);
-    assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
+    assert_eq!(
+        judgement.violations[0].operations,
+        [0, 2, 4],
+        "both appends, and the read that misses the first"
+    );
     assert!(judgement.algorithms.contains_key("string"), "{judgement:?}");
 }
 
@@ -379,5 +383,8 @@ fn orders_of_repeated_texts_are_found() {
     }
 
     println!("{legal} legal histories of few texts, {found} of them put in order");
-    assert!(legal > 4_000 && found * 1_000 >= legal * 990);
+    assert!(
+        legal > 4_000 && found * 1_000 >= legal * 990,
+        "at least 99 % of the legal histories get an order"
+    );
 }

@@ -34,13 +34,17 @@ fn a_retired_key_is_decided_when_its_last_call_ends_and_then_dropped() {
         let mut it = checker();
         push_all(&mut it, [start(1, 1, "a", Op::Write(1)), start(2, 2, "a", Op::Read)]);
         push_all(&mut it, [start(3, 3, "a", Op::Write(5)), end(1, 4, Ret::Done), retire("a")]);
-        assert_eq!((it.held().keys, it.held().open), (1, 2));
+        assert_eq!(
+            (it.held().keys, it.held().open),
+            (1, 2),
+            "the key lives on while the read and the second write are open"
+        );
 
         let refused = it.push(start(4, 5, "a", Op::Read));
         assert_eq!(refused, Err(Refusal::Retired { key: "a".to_owned() }), "it still lives");
 
         push_all(&mut it, [Notice::Unknown { process: 3 }, end(2, 6, Ret::Value(Some(value)))]);
-        assert_eq!(it.held(), Held::default());
+        assert_eq!(it.held(), Held::default(), "the last call ended, so the key is dropped");
         assert_eq!(it.violation().is_some(), violations == 1, "nothing but its end told it so");
 
         let refused = it.push(start(4, 7, "a", Op::Read));
@@ -48,7 +52,7 @@ fn a_retired_key_is_decided_when_its_last_call_ends_and_then_dropped() {
 
         push_all(&mut it, [start(4, 7, "b", Op::Read), end(4, 8, Ret::Value(None))]);
         let summary = it.finish();
-        assert_eq!((summary.keys, summary.valid), (2, 2 - violations));
+        assert_eq!((summary.keys, summary.valid), (2, 2 - violations), "key b is always legal");
     }
 }
 
@@ -60,7 +64,7 @@ fn a_quiet_key_is_decided_when_time_has_passed() {
     assert_eq!(it.violation(), None, "a write of 7 may still start at 4");
 
     push_all(&mut it, [Notice::Wait { time: 5 }]);
-    assert!(it.violation().is_some());
+    assert!(it.violation().is_some(), "no write of 7 can start in time any more");
 
     let backwards = it.push(Notice::Wait { time: 4 });
     assert_eq!(backwards, Err(Refusal::Backwards { now: 5, time: 4 }));
@@ -105,7 +109,11 @@ fn what_cannot_be_is_refused_and_leaves_no_trace() {
 
     // The refused events must not have advanced the time, or this event would be refused too.
     push_all(&mut it, [start(2, 5, "b", Op::Read), Notice::Unknown { process: 1 }]);
-    assert_eq!(it.push(start(1, 7, "b", Op::Read)), Err(Refusal::Gone { process: 1 }));
+    assert_eq!(
+        it.push(start(1, 7, "b", Op::Read)),
+        Err(Refusal::Gone { process: 1 }),
+        "a process ends with its call of unknown outcome"
+    );
     assert_eq!(it.finish().ruling, Verdict::Valid);
 }
 
@@ -187,7 +195,11 @@ fn a_key_that_needs_too_much_is_undecided_and_holds_nothing() {
             assert_eq!(it.push(notice), Ok(()));
         }
 
-        assert_eq!((it.held().bytes, it.held().configurations), (0, 0));
+        assert_eq!(
+            (it.held().bytes, it.held().configurations),
+            (0, 0),
+            "an undecided key is dropped"
+        );
         let summary = it.finish();
         assert_eq!((summary.ruling, summary.valid), (Verdict::Unknown, 0));
         assert!(summary.undecided[0].reason.starts_with(reason), "{summary:?}");
@@ -209,7 +221,11 @@ fn others_go_on_when_one_key_is_undecided() {
     assert_eq!(it.violation().and_then(|found| found.key.as_deref()), Some("b"));
 
     let summary = it.finish();
-    assert_eq!((summary.ruling, summary.keys, summary.valid), (Verdict::Invalid, 2, 0));
+    assert_eq!(
+        (summary.ruling, summary.keys, summary.valid),
+        (Verdict::Invalid, 2, 0),
+        "key a is undecided, and key b is violated"
+    );
     assert_eq!(summary.undecided[0].key.as_deref(), Some("a"));
 }
 

@@ -135,7 +135,7 @@ fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
     }
 
     println!("{prefixes} prefixes, {illegal} illegal: all agree with every order");
-    assert!(illegal > 700);
+    assert!(illegal > 700, "enough illegal prefixes were compared");
 }
 
 #[test]
@@ -169,12 +169,15 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
 
         let summary = checker.finish();
         assert_eq!(summary.ruling == Verdict::Valid, legal, "seed {seed}: {calls:#?}");
-        assert!(summary.undecided.is_empty());
+        assert!(summary.undecided.is_empty(), "the default limits are enough");
         illegal += usize::from(!legal);
     }
 
     println!("{rounds} histories, {illegal} illegal, {early} of them said so before the end");
-    assert!(illegal > 500 && early > illegal / 2);
+    assert!(
+        illegal > 500 && early > illegal / 2,
+        "most violations are reported before the history ends"
+    );
 }
 
 /// Puts the calls on a key, and offsets their processes and indexes so that keys do not collide.
@@ -217,7 +220,7 @@ fn the_same_keys_are_violated_as_offline() {
         illegal += online.len();
     }
 
-    assert!(illegal > 300);
+    assert!(illegal > 300, "enough violated keys were compared");
 }
 
 #[test]

@@ -147,7 +147,10 @@ fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
                 writes.clone().filter(|write| write.write == read.read && write.start <= read.end);
             let since = sources.map(|write| write.end).max();
             since.or((read.read == Some(Operation::INITIAL)).then_some(0))?;
-            let missed = writes.filter(|write| since < Some(write.start) && write.end < read.start);
+            // `since` is `None` if only the initial value fits the read.
+            let missed = writes.filter(|write| {
+                since.is_none_or(|since| since < write.start) && write.end < read.start
+            });
             Some((at, missed.clone().map(|write| write.end).min()?, missed.count() as u32))
         });
 
@@ -159,7 +162,7 @@ fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
         most = stale.iter().map(|stale| stale.versions).fold(most, u32::max);
     }
 
-    assert!(most > 2);
+    assert!(most > 2, "some read missed at least three writes");
 }
 
 fn simulated(

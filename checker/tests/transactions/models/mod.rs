@@ -147,8 +147,10 @@ fn compare(data_type: DataType) {
         }
 
         for (pair, count) in &mut between {
-            assert!(found[pair[0]] <= found[pair[1]], "seed {seed}, {pair:?}: {recorded:?}");
-            *count += u32::from(found[pair[0]] != found[pair[1]]);
+            let stronger_holds = found[pair[0]];
+            let weaker_holds = found[pair[1]];
+            assert!(!stronger_holds || weaker_holds, "seed {seed}, {pair:?}: {recorded:?}");
+            *count += u32::from(weaker_holds && !stronger_holds);
         }
     }
 

@@ -130,9 +130,13 @@ mod tests {
             .zip(items)
             .map(|(add, (amount, cost))| PricedAdd { add, amount, cost })
             .collect();
-        assert_eq!(cheapest(&items, 5, 9), [(-1.0, vec![3]), (6.0, vec![0, 1])]);
-        assert_eq!(cheapest(&items, 6, 1), [(1.0, vec![2, 3])]);
-        assert_eq!(cheapest(&items, 0, 9), [(0.0, vec![])]);
-        assert_eq!(cheapest(&items, 21, 9), []);
+        assert_eq!(
+            cheapest(&items, 5, 9),
+            [(-1.0, vec![3]), (6.0, vec![0, 1])],
+            "only 5 alone and 3 + 2 sum to 5"
+        );
+        assert_eq!(cheapest(&items, 6, 1), [(1.0, vec![2, 3])], "1 + 5 is cheaper than 3 + 2 + 1");
+        assert_eq!(cheapest(&items, 0, 9), [(0.0, vec![])], "only the empty subset sums to 0");
+        assert_eq!(cheapest(&items, 21, 9), [], "all amounts together are only 20");
     }
 }

@@ -33,21 +33,29 @@ fn an_item_between_two_equal_ones_is_not_overtaken() {
     assert_eq!(proof(&calls), [0, 1, 2, 3, 4]);
     // A dequeue of unknown outcome can have taken the item 2 if it started in time.
     assert_legal(&[], &[&calls[..], &[lost(9, Op::Dequeue)]].concat());
-    assert_eq!(proof(&[&calls[..], &[lost(10, Op::Dequeue)]].concat()), [0, 1, 2, 3, 4]);
+    assert_eq!(
+        proof(&[&calls[..], &[lost(10, Op::Dequeue)]].concat()),
+        [0, 1, 2, 3, 4],
+        "this dequeue starts too late"
+    );
 }
 
 #[test]
 fn no_more_comes_out_than_was_put_in() {
     let mut calls = vec![enqueue(0, 1, 1), enqueue(2, 3, 1), enqueue(4, 5, 2)];
     calls.extend([6, 8, 10].map(|start| dequeue(start, start + 1, Some(1))));
-    assert_eq!(proof(&calls), [0, 1, 3, 4, 5]);
-    assert_eq!(proof(&[enqueue(0, 1, 1), enqueue(2, 3, 1), dequeue(4, 5, Some(7))]), [2]);
+    assert_eq!(proof(&calls), [0, 1, 3, 4, 5], "1 went in twice, and came out three times");
+    assert_eq!(
+        proof(&[enqueue(0, 1, 1), enqueue(2, 3, 1), dequeue(4, 5, Some(7))]),
+        [2],
+        "7 was never enqueued"
+    );
 }
 
 #[test]
 fn the_queue_is_not_empty_while_one_of_two_equal_items_is_in_it() {
     let calls = [enqueue(0, 1, 1), enqueue(2, 3, 1), dequeue(4, 9, Some(1)), dequeue(5, 6, None)];
-    assert_eq!(proof(&calls), [0, 1, 2, 3]);
+    assert_eq!(proof(&calls), [0, 1, 2, 3], "one dequeue cannot have taken both items");
     assert_legal(&[], &[&calls[1..]].concat());
 }
 
@@ -64,7 +72,7 @@ fn a_drain_answers_all_items_in_their_order() {
     let two = [enqueue(0, 1, 1), enqueue(2, 3, 2)];
     let with = |more: &[Call<Plain>]| [&two[..], more].concat();
     assert_legal(&[], &with(&[drain(4, 5, &[1, 2]), drain(6, 7, &[])]));
-    assert_eq!(proof(&with(&[drain(4, 5, &[2, 1])])), [0, 1, 2]);
+    assert_eq!(proof(&with(&[drain(4, 5, &[2, 1])])), [0, 1, 2], "the items are swapped");
     assert_eq!(proof(&with(&[drain(4, 5, &[1])])), [0, 1, 2], "2 was lost");
     assert_legal(&[], &with(&[lost(4, Op::Drain), drain(6, 7, &[])]));
     assert_legal(&[], &with(&[lost(4, Op::Dequeue), drain(6, 7, &[2])]));
@@ -170,7 +178,7 @@ fn a_planted_wrong_answer_is_found() {
             answer.ret = ret.expect("it was answered");
         }
 
-        assert!(proof(&calls).len() < 500);
+        assert!(proof(&calls).len() < 500, "the proof is a small part of the 5,000 calls");
     }
 }
 

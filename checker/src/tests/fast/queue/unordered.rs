@@ -65,7 +65,7 @@ fn an_item_comes_out_at_most_once() {
 
 #[test]
 fn nothing_comes_out_that_was_not_put_in_by_then() {
-    assert_eq!(proof(&[enqueue(0, 1), dequeue(2, 7)]), [1]);
+    assert_eq!(proof(&[enqueue(0, 1), dequeue(2, 7)]), [1], "7 was never enqueued");
     assert_eq!(proof(&[dequeue(0, 1), enqueue(2, 1)]), [0], "enqueued too late");
     assert_legal(&[dequeue(0, 1), enqueue(1, 1)]);
 }
@@ -77,7 +77,7 @@ fn a_last_drain_shows_what_was_lost() {
     let with = |more: &[Call<Plain>]| [&calls[..], more].concat();
     assert_legal(&with(&[drain(8, &[2])]));
     assert_legal(&with(&[last_drain(8, &[2, 3])]));
-    assert_eq!(proof(&with(&[last_drain(8, &[2])])), [1, 2, 4]);
+    assert_eq!(proof(&with(&[last_drain(8, &[2])])), [1, 2, 4], "3 was lost");
     // An earlier drain took the item 3.
     assert_legal(&with(&[drain(8, &[3]), last_drain(9, &[2])]));
 }
@@ -87,7 +87,11 @@ fn calls_of_unknown_outcome_may_have_taken_items() {
     let calls = [enqueue(0, 1), enqueue(2, 2), unknown(4, Op::Dequeue)];
     let with = |more: &[Call<Plain>]| [&calls[..], more].concat();
     assert_legal(&with(&[last_drain(6, &[2])]));
-    assert_eq!(proof(&with(&[last_drain(6, &[])])), [0, 1, 2, 3]);
+    assert_eq!(
+        proof(&with(&[last_drain(6, &[])])),
+        [0, 1, 2, 3],
+        "one unknown dequeue cannot have taken both items"
+    );
     assert_legal(&with(&[unknown(5, Op::Drain), last_drain(6, &[])]));
 }
 
@@ -155,7 +159,7 @@ fn large_histories_are_decided() {
         let calls = history(seed, 100, 20_000, items);
         let initial = Plain::new([]);
         let Finding::Legal { order, .. } = find(&initial, &calls) else { panic!("seed {seed}") };
-        assert!(order.len() > 19_000);
+        assert!(order.len() > 19_000, "only calls of unknown outcome, about 5 %, may be left out");
         assert_heeds_budget(&initial, &calls);
     }
 }
