@@ -91,11 +91,16 @@ mod tests {
     fn a_node_leads_if_it_alone_acknowledges_writes() {
         let after_turns = "123123".to_owned() + &"2".repeat(30);
         for (nodes, leader, changes) in [
+            // Each digit is the node that acknowledged a write. One write is too few to count changes.
             ("1", Some(1), None),
             ("111112", Some(2), Some(0)),
+            // The lead moves to n2 and back.
             ("111112222211111", Some(1), Some(2)),
+            // A single write by n1 is no change.
             ("1111122222122222", Some(2), Some(1)),
+            // The nodes take turns, so none leads.
             ("121311111322222", None, None),
+            // Writes by unknown nodes are ignored.
             ("11111????", Some(1), None),
             (&after_turns, Some(2), None),
         ] {

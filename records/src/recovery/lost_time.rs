@@ -67,6 +67,7 @@ impl LostTime {
     /// the timers and with stolen CPU time.
     pub fn estimated(observations: &[Observation]) -> Self {
         const SHARE_PER_MS: f64 = 0.005;
+
         let mut losses = Vec::new();
         let mut from = Nanos(0);
         let mut was_late = false;
@@ -75,6 +76,7 @@ impl LostTime {
             else {
                 continue;
             };
+
             let is_late = starved && stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
             let lost_share = stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0);
             // The whole interval between two late observations is lost.
@@ -85,9 +87,11 @@ impl LostTime {
                 let lost_ns = lost_share * interval_ns + longest_stall_ns;
                 losses.push(Loss { from, to: *to, lost: Nanos(lost_ns as u64) });
             }
+
             from = *to;
             was_late = is_late;
         }
+
         Self { losses, is_estimated: true }
     }
 

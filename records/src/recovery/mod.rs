@@ -274,6 +274,7 @@ impl Recovery {
     #[doc(hidden)]
     pub fn step(&mut self, time: Nanos, input: Input<'_>) {
         self.now = self.now.max(time);
+
         match input {
             Input::Injected { id, is_handover } => {
                 self.begin_period(time, Some(id));
@@ -303,6 +304,7 @@ impl Recovery {
             Input::ShardsSettled(are_settled) => self.health.are_shards_settled = Some(are_settled),
             Input::Learned(baseline) => self.health.baseline = baseline,
         }
+
         self.health.update(self.now, &self.claim, &self.service);
     }
 
@@ -350,6 +352,7 @@ impl Recovery {
     fn observe(&mut self, time: Nanos, what: &Observed) {
         let is_undisturbed = self.is_healed() && self.down.is_empty();
         self.replicas.observe(time, what, is_undisturbed);
+
         match what {
             Observed::Phase { phase: Phase::Work } if self.period.after.is_none() => {
                 self.is_working = true;

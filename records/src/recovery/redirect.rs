@@ -31,6 +31,8 @@ mod tests {
         for error in ["MOVED 3999 10.77.0.1:6379", "NotWritablePrimary", "READONLY", "not_leader"] {
             assert!(is_redirect(error), "{error}");
         }
+
+        // These errors name no other node that serves.
         for error in [
             "no-leader",
             "CLUSTERDOWN",

@@ -95,6 +95,7 @@ mod tests {
         for (error, expected) in [
             ("key-locked", Some(Refusals::OfData)),
             ("deadlock", Some(Refusals::OfData)),
+            // "clock" and "blocked" only contain the letters of "lock".
             ("clock-skew", None),
             ("blocked", None),
             ("rejected_execution", Some(Refusals::OfReadiness)),

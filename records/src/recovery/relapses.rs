@@ -47,6 +47,7 @@ impl Relapses {
     ) {
         let Some(last_success) = self.last_successes.get(&service) else { return };
         let attempt = &Attempt { invoked: attempt.invoked.max(*last_success), ..*attempt };
+
         if self.open.get(&service).is_some_and(|streak| streak.has_lapsed(attempt.invoked, limit)) {
             self.open.remove(&service);
         }

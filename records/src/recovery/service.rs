@@ -50,19 +50,23 @@ impl ServiceDuties {
         let pause_limit = is_working.then_some(claim.limit);
         let has_changed_node = claim.may_redirect && attempt.asked != attempt.node;
         let redirecting_node = if has_changed_node { attempt.asked } else { None };
+
         for node in attempt.node.into_iter().chain(redirecting_node) {
             let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
             let redirects = is_redirect || has_failed_elsewhere;
             let serves = attempt.is_ok() || (claim.may_redirect && redirects);
             let service = Service::Through(node, access);
+
             if serves || is_outage || !is_working {
                 self.count(service, attempt, serves, pause_limit);
             }
+
             if serves {
                 self.relapses.succeed(service, attempt, claim);
             } else if is_outage && attempt.must_succeed(claim) {
                 self.relapses.fail(service, attempt, is_working, claim.limit);
             }
+
             if !attempt.is_ok() && (is_outage || is_redirect) {
                 self.last_failures.insert((node, access), attempt.ended);
             }
@@ -81,6 +85,7 @@ impl ServiceDuties {
     ) {
         let is_redirect = attempt.was_redirected();
         let pause_limit = is_working.then_some(claim.limit);
+
         // Clients that only ask followers do not show that there is no leader.
         let has_failed_lately = |node: &NodeId| {
             let last = self.last_failures.get(&(*node, access));
@@ -88,10 +93,12 @@ impl ServiceDuties {
         };
         let is_cluster_outage =
             is_outage || (is_redirect && claim.serving.iter().all(has_failed_lately));
+
         let is_change = attempt.is_change(claim);
         if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
             self.count(Service::ConditionalChange, attempt, attempt.is_ok(), pause_limit);
         }
+
         if attempt.is_ok() || is_cluster_outage || !is_working {
             self.count(Service::Anywhere(access), attempt, attempt.is_ok(), pause_limit);
             if is_change {
@@ -142,9 +149,11 @@ impl ServiceDuties {
             streak.restart(attempt.invoked);
         }
         streak.add(attempt, is_success);
+
         if streak.took().is_some() {
             return;
         }
+
         // A client that hangs in a read cannot write meanwhile, so that is no pause.
         let opposite = |access| if access == Access::Write { Access::Read } else { Access::Write };
         let sibling = match service {

@@ -75,12 +75,14 @@ impl ShardDuties {
         if let ShardEvent::Map { .. } = event {
             self.maps.push(ShardRecord { time, what: event.clone() });
         }
+
         let Some(calm_since) = calm_since else { return };
         let overdue_wait = |since: Nanos| {
             let wait = Wait { from: since.max(calm_since), to: time, has_ended: false };
             (wait.length() >= limit).then_some(wait)
         };
         let delay = |duty, wait| Delay { duty: Duty::Shard(duty), wait, attempts: None };
+
         match event {
             ShardEvent::Replica { node, replica } => {
                 let Some(wait) = replica.busy_since.and_then(overdue_wait) else { return };
@@ -98,6 +100,7 @@ impl ShardDuties {
                 if overdue_wait(calm_since).is_none() {
                     return;
                 }
+
                 let Some(span) = self.handover_to(target) else { return };
                 let Some(wait) = overdue_wait(span.start) else { return };
                 let duty = ShardDuty::Handover { node: *node, span, target: target.clone() };

@@ -68,6 +68,8 @@ fn other_language(lines: &[&str], first: usize) -> Option<Found> {
     if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
         return Some(with_place(lines, first, line, go_place));
     }
+
+    // Java.
     if let Some((_, rest)) = line.split_once("Exception in thread \"") {
         let error = rest.split_once("\" ").map_or(rest, |(_thread, error)| error);
         let (message, first, last) = with_place(lines, first, error, java_place);
@@ -76,13 +78,18 @@ fn other_language(lines: &[&str], first: usize) -> Option<Found> {
             None => (message, first, last),
         });
     }
+
+    // Node.js marks the place with a caret, above the error.
     if is_caret(line) && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
         return Some(with_place(lines, first, lines[first + 1], java_place));
     }
+
+    // An uncaught exception of C++.
     let next = lines.get(first + 1).map_or("", |next| next.trim());
     if line.starts_with("terminate called after throwing") && next.starts_with("what():") {
         return Some((format!("{line} {next}"), first, first + 1));
     }
+
     is_single_line_error(line).then(|| (line.to_owned(), first, first))
 }
 

@@ -64,6 +64,7 @@ mod tests {
             ("excluded by `--faults`", None, ExcludedByFlag),
             ("unavailable here, because of FUSE", None, Unavailable("of FUSE".to_owned())),
             ("there is only one node", None, Unfit),
+            // A recorded cause is used, whatever the sentence says.
             ("a reworded sentence", Some("left-to-other-seeds"), LeftToOtherSeeds),
         ] {
             let entry = json!({"fault": "kill", "reason": reason, "cause": recorded});

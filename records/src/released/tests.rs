@@ -24,6 +24,7 @@ fn a_status_is_stored_as_its_released_text() {
         (Code(3), false, "exit code 3"),
         (Code(3), true, "exit code 3, to be restarted"),
         (Signal(9), false, "SIGKILL"),
+        // This signal has no name.
         (Signal(40), false, "signal 40"),
         (Other("signal 9".to_owned()), false, "signal 9"),
     ] {

@@ -103,6 +103,7 @@ mod tests {
             "an invisible zero-width space (U+200B)"
         );
         assert_eq!(quoted("“a” – `\u{43d}\u{435}\u{442}` `café`"), None);
+
         let hidden = |text| Lookalike::hidden_in(text).map(Lookalike::name);
         assert_eq!(hidden("sh: db\u{a0}-v: not found").unwrap(), "a no-break space (U+00A0)");
         assert_eq!(hidden("unknown option '–port'").unwrap(), "a typographic dash (U+2013)");

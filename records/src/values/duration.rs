@@ -131,6 +131,7 @@ mod tests {
         ] {
             assert_eq!(parse(typed), Ok(Duration::from_millis(millis)), "{typed}");
         }
+
         for bad in [
             "",
             "abc",

@@ -74,6 +74,7 @@ mod tests {
     fn quantiles_are_within_a_step_and_never_above_the_maximum() {
         let mut histogram = Histogram::default();
         assert_eq!(histogram.quantile(0.99), Duration::ZERO);
+
         for micros in 1..=10_000_u64 {
             histogram.add(Duration::from_micros(micros));
         }
@@ -82,6 +83,7 @@ mod tests {
             assert!(seen >= q * 10_000.0 && seen <= q * 10_000.0 * 1.07, "{q}: {seen}");
         }
         assert_eq!(histogram.max(), Duration::from_millis(10));
+
         histogram.add(Duration::from_secs(1_000_000));
         assert_eq!(histogram.quantile(1.0), Duration::from_secs(1_000_000).min(upper(511)));
     }

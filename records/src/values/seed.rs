@@ -121,6 +121,7 @@ mod tests {
             (0, "0"),
             (7, "7"),
             (u64::from(u32::MAX), "4294967295"),
+            // Beyond 32 bits, a seed is written in hexadecimal groups.
             (1 << 32, "0001-0000-0000"),
             (0x5eed_a0b3_9d44, "5eed-a0b3-9d44"),
             (u64::MAX, "ffff-ffff-ffff-ffff"),
@@ -129,6 +130,7 @@ mod tests {
             assert_eq!(Seed(number).to_string(), text);
             assert_eq!(text.parse(), Ok(Seed(number)));
         }
+
         for bad in ["", "-", "abc", "+7", "-7", "5eed-a0b", "1-2", "18446744073709551616"] {
             assert!(bad.parse::<Seed>().is_err(), "{bad}");
         }

@@ -61,6 +61,7 @@ mod tests {
             ("a = \"x”", "column 7 has a typographic quote (U+201D)"),
             ("a = ['–',\u{2003}'b']", "column 10 has an unusual space (U+2003)"),
             ("\u{200b}", "column 1 has an invisible zero-width space"),
+            // The odd character in the line above does not explain this error.
             ("a", "key with no value"),
         ] {
             let text = format!("b = '\u{a0}'\n{line}\nc = 2\n");

@@ -196,12 +196,14 @@ pub(super) fn panics(
     let mut lines =
         log_lines(BufReader::new((&file).take(length))).map_while(Result::ok).peekable();
     let mut found = Vec::new();
+
     // The crash of a Go program spans many lines, which are collected and judged together.
     let mut go_trace = GoTrace::default();
     while let Some(line) = lines.next() {
         if found.len() >= PANIC_LIMIT {
             break;
         }
+
         let text = plain(&line);
         let starts_go_trace =
             GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
@@ -215,6 +217,7 @@ pub(super) fn panics(
         if starts_go_trace {
             continue;
         }
+
         let panic = if is_sanitizer_report(&text) {
             sanitizer_report(node, &text, &mut lines)
         } else if is_rust_panic(&text) {
@@ -229,6 +232,7 @@ pub(super) fn panics(
             found.push(panic);
         }
     }
+
     found.extend(go_trace.finish(node));
     if found.is_empty() {
         // The file's offset is now past the first `length` bytes.
@@ -278,6 +282,7 @@ fn rust_panic(
     if heading.trim_end().ends_with(':') {
         lines.extend(rest.next().map(|line| cut(&plain(&line), CRASH_LINE_LIMIT)));
     }
+
     let further = std::iter::from_fn(|| rest.next_if(|line| crash::continues_panic(&plain(line))));
     let further = further.take(BACKTRACE_LINES).map(|line| shorten(&plain(&line)));
     lines.extend(further.filter(|line| !line.is_empty()));
@@ -291,6 +296,7 @@ fn rust_panic(
         let frames = frames.take(BACKTRACE_LINES).filter(|line| line.starts_with(b" "));
         lines.extend(frames.map(|line| shorten(&plain(&line))));
     }
+
     let all = Vec::from_iter(lines.iter().map(String::as_str));
     Panic { node, lines: crash::record(&all).into_iter().map(str::to_owned).collect() }
 }
@@ -318,6 +324,7 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
             report.unread.end = true;
             return report;
         };
+
         let text = String::from_utf8_lossy(&line);
         if let Some((_, violation)) = text.split_once(&marks.broken) {
             report.broken += 1;
@@ -342,6 +349,7 @@ pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolRep
             awaits_end_marker = false;
         }
     }
+
     report
 }
 
@@ -391,14 +399,17 @@ mod tests {
             let log = file(text);
             exit_lines(ProcessOutput { log: log.path(), start: 0, token: "" }, count)
         };
+
         assert_eq!(lines("one\ntwo\n\nthree\nfour", 2), ["three", "four"]);
         assert_eq!(lines("one\ntwo\n\nthree\nfour", 9).len(), 4);
         assert_eq!(lines(&"x".repeat(100_000), 5)[0].len(), LINE_LIMIT);
+
         let prefixed = "[8] Traceback (most recent call last):\n[8]   x\n[9] KeyError: 7";
         assert!(fatal_error::uncaught(&lines(prefixed, 5)).is_some());
         let link = "\n[9] \n[9] The above exception was the direct cause\n[9] \n";
         let chained = [prefixed, &prefixed.replace("KeyError", "Wrapper")].join(link);
         assert_eq!(lines(&chained, 5).last().unwrap(), "KeyError: 7");
+
         let missing = ProcessOutput { log: Path::new("/nonexistent"), start: 0, token: "" };
         assert!(exit_lines(missing, 2).is_empty());
     }
@@ -440,6 +451,7 @@ mod tests {
             ("[7] begun\n[7] begun\n[7] begun\n[7] ended#\n", false, 2),
             ("[7] begun\n[7] ended#\n[7] begun\n", true, 0),
             ("[7] begun\n[7] begun\n", true, 1),
+            // The end marker lacks the token.
             ("[7] begun\nended#\n", true, 0),
             // The end marker is incomplete.
             ("[7] begun\n[7] ended{\"broken\":", true, 0),
@@ -448,6 +460,7 @@ mod tests {
             let text = text.replace('#', &counts(0, 0, 0));
             assert_eq!(protocol_report(file(&text).path(), &marks).unread, unread, "{text}");
         }
+
         assert!(protocol_report(Path::new("/nonexistent"), &marks).unread.end);
     }
 
@@ -475,10 +488,13 @@ mod tests {
         let mut is_new = |log: &tempfile::NamedTempFile| {
             has_new_panic(log.path(), &mut searched, &marks).unwrap()
         };
+
         assert!(is_new(&log));
         assert!(!is_new(&log) && !is_new(&log), "half a line");
+
         log.write_all(b"icked at src/b.rs:1:2:\nboom\n").unwrap();
         assert!(is_new(&log) && !is_new(&log));
+
         log.write_all(b"1.5 s CRASH of a part\n").unwrap();
         assert!(is_new(&log) && !is_new(&log));
     }
@@ -493,6 +509,7 @@ mod tests {
             panics(NodeId(2), log.path(), 5, &[], true).is_empty(),
             "it was told to stop before"
         );
+
         let own = panics(
             NodeId(2),
             log.path(),
@@ -501,6 +518,7 @@ mod tests {
             true,
         );
         assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
+
         let log = file(
             "panic: recovered\ngoroutine 7 [running]:\nruntime/debug.Stack()\n\
             \x1b[31mpanic\x1b[0m: y\n\ngoroutine 1 [running]:\nmain.main()\nstarted again\n\

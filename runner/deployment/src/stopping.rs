@@ -77,11 +77,13 @@ impl Deployment {
         let address = self.address(node);
         let pid = self.inner.process_log.lock().record_intent(node, Intent::Shutdown);
         let process = NodeProcess { node, pid: pid.ok_or(DeployError::NotRunning(node))? };
+
         let deadline = Instant::now() + limit;
         if let Some(address) = address {
             let system = &**self.tested_system();
             self.launcher().prepare_shutdown(system, &spec, address, process.pid, limit / 2);
         }
+
         // A signal fails if the node has just ended.
         let _ = self.inner.signal(node, NodeSignal::Terminate);
         let time_left = deadline.saturating_duration_since(Instant::now());
@@ -92,6 +94,7 @@ impl Deployment {
             let _ = self.inner.signal(node, NodeSignal::Kill);
             self.launcher().await_exit(process, KILL_LIMIT)
         })?;
+
         self.inner.await_closed_ports(node)?;
         let kill_statuses =
             [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)];
@@ -140,6 +143,7 @@ impl Inner {
             let _ = self.signal(*node, NodeSignal::Continue);
             let _ = self.signal(*node, signal);
         }
+
         let deadline = Instant::now() + grace;
         let mut forced = Vec::new();
         for (node, pid) in &running {
@@ -150,9 +154,11 @@ impl Inner {
                 forced.push(*node);
             }
         }
+
         for (node, pid) in running {
             self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
+
         if let Some(commands) = self.launcher.fault_commands() {
             commands.end(None);
         }

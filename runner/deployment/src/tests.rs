@@ -165,6 +165,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         marks: PathBuf::new(),
         clock: PathBuf::new(),
     };
+
     let settings = StartSettings {
         clock: RunClock::start(),
         system: SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", "")))),
@@ -183,6 +184,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         recovery_limit: Duration::ZERO,
         first_start_node: None,
     };
+
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {
         Ok((Box::new(launcher), traffic::start(settings, running)?))
@@ -212,10 +214,12 @@ fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
     let folder = tempfile::tempdir().unwrap();
     let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
+
     deployment.kill(N2).unwrap();
     *machine.start.lock() = Start::Hang;
     assert!(matches!(deployment.restart(N2), Err(DeployError::NotReady { node: N2, .. })));
     assert_eq!(causes(&deployment), [(N2, ExitCause::Fault), (N2, ExitCause::NotReady)]);
+
     *machine.start.lock() = Start::Ready;
     deployment.restart(N2).unwrap();
     assert_eq!(deployment.live(), [N1, N2]);
@@ -227,10 +231,12 @@ fn an_exit_that_nobody_requested_is_unexplained() {
     let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
     assert!(!deployment.has_crashed(&mut PanicSearch::default()));
+
     machine.exit(N2, ExitStatus::Code(1));
     assert!(deployment.has_crashed(&mut PanicSearch::default()));
     assert_eq!((deployment.live(), deployment.address(N2)), (vec![N1], None));
     assert_eq!(deployment.exits()[0].log, ["n2 starts"]);
+
     assert!(deployment.stop_blocking(Duration::ZERO).unwrap().forced.is_empty());
     assert_eq!(causes(&deployment), [(N2, ExitCause::Unexplained), (N1, ExitCause::Stop)]);
 }
@@ -241,8 +247,10 @@ fn abilities_that_the_launcher_lacks_are_not_offered_to_faults() {
     let deployment = deploy(folder.path(), &Arc::default()).unwrap();
     assert!(matches!(deployment.audit(), Err(DeployError::Unaudited(_))));
     assert!(matches!(deployment.request_disk(N1, DiskCommand::Look), Err(DeployError::Disk(_))));
+
     let environment = RealEnvironment::new(deployment.clone(), NoObserver);
     assert!(environment.disks().is_none() && environment.clocks().is_none());
+
     deployment.pause(N1).unwrap();
     assert_eq!(deployment.live(), [N2]);
     Environment::release(&environment, &[N1]);
@@ -254,9 +262,12 @@ fn the_traffic_ends_with_the_deployment_even_if_the_exit_hook_is_kept() {
     let folder = tempfile::tempdir().unwrap();
     let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
+
     let traffic = Arc::downgrade(&deployment.inner.traffic);
     drop(deployment);
     assert!(traffic.upgrade().is_none());
+
+    // The hook must cope with an exit after the traffic is gone.
     machine.exit(N1, ExitStatus::Code(0));
 }
 

@@ -105,6 +105,7 @@ mod tests {
         let load = serde_json::from_str(r#"{"value_bytes":1000,"cold_keys":100}"#).unwrap();
         let supply = BallastSupply::default();
         supply.0.lock().bytes = BUDGET_BYTES - 2500;
+
         let mut taken = Vec::new();
         for pause in [Duration::ZERO, HORIZON, HORIZON, HORIZON] {
             let ballast = supply.clone().offer(load, async { take() }).await;

@@ -105,6 +105,7 @@ pub fn machine_time() -> u64 {
             None => libc::clock_gettime,
         }
     });
+
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for writing.
     unsafe { (*READ)(libc::CLOCK_MONOTONIC, &raw mut time) };
@@ -212,6 +213,7 @@ mod tests {
         for time in 1..=20 {
             Ring::open(folder.path().into(), SMALL).unwrap().append(record(time));
         }
+
         let (times, gaps) = contents(folder.path());
         assert_eq!(times, [1, 2, 3, 4, 5, 6, 16, 17, 18, 19, 20]);
         assert_eq!((gaps, count(folder.path())), (vec![(6, 16)], Some(20)));
@@ -221,7 +223,9 @@ mod tests {
     fn a_ring_of_messages_that_cannot_grow_says_where_it_ends() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(contents(folder.path()).1, [(0, u64::MAX)]);
+
         let mut ring = Ring::open(folder.path().into(), SMALL).unwrap();
+        // A folder in the place of the next file keeps the ring from growing.
         fs::create_dir(folder.path().join("next")).unwrap();
         (1..=5).for_each(|time| ring.append(record(time)));
         assert_eq!(contents(folder.path()), (vec![1, 2, 3], vec![(3, u64::MAX)]));

@@ -82,11 +82,13 @@ pub(super) fn find_faults(
     let words = text.split(',').filter(|word| word.trim() != Request::USUAL_SPELLING);
     let text = &Vec::from_iter(words).join(",");
     let kinds = kinds::chosen(request, system, nodes)?;
+
     // A schedule file replaces the default faults, so the system need not allow them.
     let has_only_schedule = request.faults.is_none() && request.schedule.is_some();
     if text == "none" || has_only_schedule {
         return Ok(SelectedFaults::default());
     }
+
     let applicable = |fault: &'static dyn Fault| {
         check_applicable(fault, system, machines, &kinds)?;
         check_workload(fault, workload.name()).map_err(UnusableClass::Ineffective)
@@ -94,10 +96,12 @@ pub(super) fn find_faults(
     if !is_drawn(request) {
         return named_faults(text, applicable);
     }
+
     let mut selected = all_usable_faults(system, has_fast_rounds, &applicable);
     for word in text.split(',').skip(1) {
         selected.exclude(word.trim())?;
     }
+
     let plays_every_class = has_fast_rounds || request.min_time.is_some();
     if request.drawn_faults() == Some("swarm") {
         let usable = selected.classes;
@@ -109,6 +113,7 @@ pub(super) fn find_faults(
         selected.classes = drawn;
         selected.omitted.extend(left_out);
     }
+
     selected.omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
     Ok(selected)
 }
@@ -122,11 +127,13 @@ fn all_usable_faults(
     let mut usable = BTreeSet::new();
     let mut omitted = Vec::new();
     let known = faults::registry::in_scope();
+
     for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
         let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
         if !has_needed_layers {
             continue;
         }
+
         // A system that does not expect message faults is ruled out below, with its own reason.
         let claims = &system.profile().faults;
         let is_opt_in = claims.capabilities.contains(&fault.power()) && !claims.has_grpc_peers;
@@ -146,6 +153,7 @@ fn all_usable_faults(
                 Ok(()) => only_by_name.map(|why| (why.to_owned(), OmissionCause::Unfit)),
             }
         };
+
         match reason_to_omit {
             None => {
                 usable.insert(fault.name().to_owned());
@@ -155,6 +163,7 @@ fn all_usable_faults(
             }
         }
     }
+
     SelectedFaults { classes: usable.into_iter().collect(), omitted, ..SelectedFaults::default() }
 }
 

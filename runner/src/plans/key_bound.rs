@@ -81,9 +81,11 @@ mod tests {
     fn only_a_plain_number_bounds_the_keys() {
         for (words, keys, is_bounded, warns) in [
             ("", 8, false, false),
+            // Each shard adds to the default number of keys.
             ("--shards 4", 12, false, false),
             ("--keys 8", 8, true, false),
             ("--keys 1", 1, false, true),
+            // With `+`, new keys may replace the old ones, so no bound is expected.
             ("--keys 3+", 3, false, false),
             ("--keys 3 --workload append", 3, false, true),
             ("--keys 3+ --workload append", 3, false, false),

@@ -51,9 +51,11 @@ impl Plan {
         if let Some(path) = check {
             runnable("--check", &path)?;
         }
+
         if !self.has_only_programs() {
             return Ok(());
         }
+
         let profile = self.system().profile();
         if let Some(folder) = profile.programs.template.as_ref().filter(|path| !path.is_dir()) {
             return Err(Failure::usage(format!(
@@ -61,6 +63,7 @@ impl Plan {
                 folder.display()
             )));
         }
+
         let may_have_program = self.programs.workload.is_some()
             || profile.programs.template.is_some()
             || profile.programs.workload.is_some()
@@ -71,6 +74,7 @@ impl Plan {
             return Err(Failure::usage(message)
                 .hint("name one, as in `--workload ./load.py`; see `harness help assertions`"));
         }
+
         self.clients = ClientCounts::divide(self.clients.total().min(MAX_DRIVERS), self.nodes);
         Ok(())
     }
@@ -93,8 +97,10 @@ mod tests {
         let plan = resolve("/bin/sh", Some("/bin/sh")).unwrap();
         assert!(plan.has_only_programs());
         assert_eq!(plan.clients.total(), MAX_DRIVERS);
+
         let text = serde_json::to_string(&plan).unwrap();
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
+
         let usual = resolve("kv", None).unwrap();
         assert!(!serde_json::to_string(&usual).unwrap().contains(PROGRAMS));
         assert!(!resolve("kv", Some("/bin/sh")).unwrap().has_only_programs());

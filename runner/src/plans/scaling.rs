@@ -49,6 +49,7 @@ const SHARDED: Tuning = Tuning {
 pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request, Failure> {
     let mut request = request.clone();
     let Some(scaling) = system.profile().scaling else { return Ok(request) };
+
     if let Some(bug) = &request.bug {
         let needed = (scaling.layers_of_bug)(bug);
         let is_known = system.profile().bugs.iter().any(|known| known.name == bug);
@@ -56,15 +57,18 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
             let message = format!("the bug `{bug}` is not in the shards, which hold all keys");
             return Err(Failure::usage(message).hint("leave `--shards` out"));
         }
+
         request.shards = request.shards.or(needed.shards);
         let max_relays = request.nodes.map_or(u32::MAX, most_relays).max(1);
         let relays_for_bug = needed.relays.map(|relays| relays.min(max_relays));
         request.relays = request.relays.or(relays_for_bug);
     }
+
     if request.shards.is_some() || request.relays.is_some() {
         let nodes = default_nodes(request.relays.unwrap_or(0));
         request.nodes.get_or_insert(nodes.min(system.profile().nodes.max_count));
     }
+
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
         // With shards, the default of `--keys` is the placeholder `CHOSEN_KEYS`.
@@ -78,6 +82,7 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
             return Err(Failure::usage(message));
         }
     }
+
     Ok(request)
 }
 

@@ -48,6 +48,7 @@ impl Locks {
         {
             return;
         }
+
         for key in keys_of(attempt) {
             let refusals = self.refused.entry(key.clone()).or_default();
             refusals.count += u64::from(is_calm);
@@ -84,6 +85,7 @@ mod tests {
         let limit = Duration::from_secs(10);
         let mut machine =
             Recovery::new(Claim { limit, is_stated, ..Claim::default() }, LostTime::default());
+
         let end = attempts.iter().map(|(seconds, ..)| seconds.end).max().unwrap().max(6);
         for second in 0..end {
             match second {
@@ -91,6 +93,7 @@ mod tests {
                 5 => machine.step(at(5), Input::Healed { id: 1 }),
                 _ => {}
             }
+
             let other_key = (0..end, 1, "add", "other", "");
             for (seconds, count, f, key, error) in attempts.iter().cloned().chain([other_key]) {
                 let attempt = Attempt {
@@ -110,6 +113,7 @@ mod tests {
                 }
             }
         }
+
         machine.is_healthy()
     }
 
@@ -129,6 +133,7 @@ mod tests {
         ] {
             assert_eq!(is_healthy(true, &attempts), !waits, "{why}");
         }
+
         assert!(is_healthy(false, &[refused(5..7, 5)]), "without a limit, no wait proves anything");
     }
 }

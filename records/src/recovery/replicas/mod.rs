@@ -295,6 +295,7 @@ impl ReplicaDuties {
         let (Observed::Status { node: id, .. } | Observed::Silent { node: id }) = what else {
             return;
         };
+
         for group in &mut self.groups {
             let Some(node) = group.nodes.get_mut(id) else { continue };
             match what {
@@ -303,10 +304,12 @@ impl ReplicaDuties {
                 }
                 _ => node.is_silent = true,
             }
+
             let has_place = node.role.is_some_and(|role| role != Role::Candidate);
             node.has_joined = has_place || (node.has_joined && self.stage != Stage::Forming);
             group.learn_roles(self.stage);
             group.follow_front(self.have_writes_ended);
+
             let deficits = |node| group.deficits(node, self.have_writes_ended);
             let deficits = Vec::from_iter(group.nodes.values().map(deficits));
             for ((id, node), deficits) in group.nodes.iter_mut().zip(deficits) {

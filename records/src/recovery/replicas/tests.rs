@@ -60,8 +60,11 @@ fn a_node_must_have_a_role_again() {
 #[test]
 fn nodes_may_swap_their_roles_and_keep_unusual_ones() {
     for (before, after) in [
+        // Another node leads.
         (USUAL, "follower follower leader"),
+        // The third node was a candidate before the fault, too.
         ("leader follower candidate", "leader follower candidate"),
+        // The same roles are held by other nodes.
         ("leader follower running", "running leader follower"),
         ("leader - -", "- leader -"),
         ("leader leader follower", "leader leader leader"),

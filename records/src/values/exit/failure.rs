@@ -135,6 +135,7 @@ mod tests {
             ("parition", Some("partition")),
             ("kil", Some("kill")),
             ("pasue", Some("pause")),
+            // No known word is close to these.
             ("disk", None),
             ("", None),
         ] {

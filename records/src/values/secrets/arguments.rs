@@ -48,6 +48,7 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
     let inherited = Finder::of_variables(&environment);
     let mut used_names = BTreeSet::new();
     let mut hidden = words.to_vec();
+
     for (position, (name, value)) in settings(words).enumerate() {
         // The environment variable with the first secret that occurs in the value.
         let source = inherited.find(value.as_bytes()).next().map(|found| &found.secret.name);
@@ -55,6 +56,7 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
         if !is_secret || value.starts_with(MARK) {
             continue;
         }
+
         let mut derived_name = format!("{prefix}{}", name.to_uppercase().replace(['-', '.'], "_"));
         // The position tells apart words without a name, or with the same name.
         if name.is_empty() || !used_names.insert(derived_name.clone()) {
@@ -64,9 +66,11 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
             Some(source) if environment[source] == value => source,
             _ => &derived_name,
         };
+
         let start = words[position].len() - value.len();
         hidden[position].replace_range(start.., &format!("{MARK}{variable}]"));
     }
+
     hidden
 }
 

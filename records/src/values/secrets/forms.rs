@@ -44,15 +44,18 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
     if character.is_ascii_alphanumeric() {
         return unescaped_length(text);
     }
+
     if let Some(length) = numeric_escape(character, utf8, text) {
         return Some(length);
     }
+
     let entity = ENTITIES
         .iter()
         .find(|(escaped, name)| *escaped == character && text.starts_with(name.as_bytes()));
     if let Some((_, name)) = entity {
         return Some(name.len());
     }
+
     // Text that was escaped twice has more backslashes.
     let slashes = leading_backslashes(text);
     match (character, &text[slashes..]) {

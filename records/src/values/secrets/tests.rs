@@ -100,16 +100,21 @@ fn a_command_line_keeps_its_settings_and_loses_its_secrets() {
         assert_eq!(arguments::hide(&hidden, "S_"), hidden);
         hidden.join(" ")
     };
+
+    // None of these settings holds a secret.
     let settings = "sort_key=name auth=trust token=on max_tokens=100000 password=postgres \
         --token-file a1b2c3d4 secret=/dev/null --no-password --verbose \
         partition_key=tenant_id --initial-cluster-token etcd-cluster-1 secret_backend=local-file";
     assert_eq!(hide(settings), settings);
+
     for (typed, hidden) in [
+        // The position tells two settings of the same name apart.
         ("token=wolf token=lynx", "token=[masked S_TOKEN] token=[masked S_TOKEN2]"),
         ("--api-key b3R0ZXI0Mg== -v", "--api-key [masked S_API_KEY] -v"),
         ("-c db.password=a=b-c", "-c db.password=[masked S_DB_PASSWORD]"),
         ("primary_key=b3R0ZXI0Mg", "primary_key=[masked S_PRIMARY_KEY]"),
         ("api_key=grey_wolf", "api_key=[masked S_API_KEY]"),
+        // A word without a name is named by its position.
         ("db://ada:wolf@host?a=b", "[masked S_1]"),
     ] {
         assert_eq!(hide(typed), hidden);
@@ -141,12 +146,14 @@ fn a_named_secret_is_found_within_a_longer_value() {
         ("ada:wolf@tcp(host:3306)/shop", "wolf"),
         ("host=db password = 'grey wolf' user=ada", "grey wolf"),
         ("Server=db; Pwd=a&b,c;User=ada", "a&b,c"),
+        // The value counts both as it is and decoded.
         ("password=wolf%41", "wolf%41|wolfA"),
         ("Password=wolf;User=ada", "wolf"),
         ("-Xmx1g -Ddb.password=wolf --requirepass lynx", "lynx|wolf"),
         (r#"{"user": "ada", "apiKey": "k4-otter"}"#, "k4-otter"),
         ("Authorization: Bearer k4-otter", "k4-otter"),
         ("team=a,Authorization=Bearer%20k4-otter,b=c", "k4-otter"),
+        // The remaining rows hold no secret.
         ("password= user=ada --no-password --verbose", ""),
         ("/get?key=account-17&sort_key=created_at&max_tokens=100000", ""),
         ("fix the token: refresh it in time", ""),
@@ -155,6 +162,7 @@ fn a_named_secret_is_found_within_a_longer_value() {
         let found = Vec::from_iter(found.all().iter().map(|secret| secret.value.as_str()));
         assert_eq!(found.join("|"), expected, "{value}");
     }
+
     let found = Finder::of_variables([("A_URL", "db://host?token=wolf"), ("TOKEN", "wolf")]);
     assert_eq!(found.all()[0].name, "TOKEN");
 }

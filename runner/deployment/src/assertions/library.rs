@@ -50,9 +50,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("library").display().to_string();
         assert!(LibraryWatch::at(&path).is_none());
+
         std::fs::write(&path, "").unwrap();
         let watch = LibraryWatch::at(&path).unwrap();
         assert_eq!(watch.gap().is_some(), watch.events.is_none());
+
         std::fs::File::open(&path).unwrap();
         assert!(watch.gap().is_some());
     }

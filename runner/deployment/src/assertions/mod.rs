@@ -48,6 +48,7 @@ pub fn writers(
             })
             .collect();
     };
+
     let containers = project.services.iter().flat_map(|(name, service)| {
         (1..=service.replicas).map(move |replica| Container { service: name.clone(), replica })
     });

@@ -229,13 +229,17 @@ mod tests {
     fn each_line_is_read_once_although_the_file_is_truncated_and_replaced() {
         let (_folder, path, mut tail) = tail();
         assert!(lines(&mut tail).is_empty());
+
         let mut first = File::create(&path).unwrap();
         first.write_all(b"a\nb").unwrap();
         assert_eq!(lines(&mut tail), ["a"]);
         first.write_all(b"c\n").unwrap();
         assert_eq!(lines(&mut tail), ["bc"]);
+
         std::fs::write(&path, "longer than before\n").unwrap();
         assert_eq!(lines(&mut tail), ["overwritten", "longer than before"]);
+
+        // The first writer keeps its offset, so it leaves a hole in the truncated file.
         std::fs::write(&path, "").unwrap();
         first.write_all(b"after a hole\n").unwrap();
         std::fs::remove_file(&path).unwrap();
@@ -250,6 +254,7 @@ mod tests {
         std::fs::write(&path, format!("old\n{long}\n")).unwrap();
         assert_eq!(lines(&mut tail).len(), 2);
         assert!(!tail.has_changed());
+
         File::options().write(true).open(&path).unwrap().write_all(b"new\n").unwrap();
         assert_eq!(last_lines(&mut tail, true)[..2], ["overwritten", "new"]);
     }
@@ -257,10 +262,13 @@ mod tests {
     #[test]
     fn a_stopped_writer_that_leaves_an_empty_or_torn_file_seems_to_buffer() {
         for (text, is_whole, expected) in [
+            // An empty file is suspicious only if it may be incomplete.
             ("", false, &["buffered"][..]),
             ("", true, &[]),
+            // The same holds for a last line that is torn.
             ("{}\n{\"a\":{}", false, &["{}", "buffered"]),
             ("{}\n{\"a\":{}", true, &["{}", "{\"a\":{}"]),
+            // A complete object needs no newline.
             ("{}\n{}", false, &["{}", "{}"]),
         ] {
             let (_folder, path, mut tail) = tail();

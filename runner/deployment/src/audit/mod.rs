@@ -84,6 +84,7 @@ pub(super) fn audit(
     let mut snapshots = 0;
     let mut read_error = String::new();
     let mut pause = PAUSE;
+
     for check in 1..=MAX_CHECKS {
         match snapshot::read(&running_nodes(), namespaces, supervisor) {
             Err(why) => read_error = why,
@@ -92,6 +93,7 @@ pub(super) fn audit(
                 if !found.is_empty() {
                     return Err(DeployError::Bypassed(found.into_iter().collect()));
                 }
+
                 let mut current_suspects = unattributed_sockets(&snapshot);
                 if let Some(before) = &suspects {
                     current_suspects.retain(|inode, _| before.contains_key(inode));
@@ -99,15 +101,18 @@ pub(super) fn audit(
                 if current_suspects.is_empty() {
                     return Ok(snapshot.held_by_nodes());
                 }
+
                 suspects = Some(current_suspects);
                 snapshots += 1;
             }
         }
+
         if check < MAX_CHECKS {
             std::thread::sleep(pause);
             pause *= 2;
         }
     }
+
     match suspects {
         // A suspicion counts only if most of the checks could read a snapshot.
         Some(leaks) if snapshots > MAX_CHECKS / 2 => {
@@ -150,17 +155,20 @@ fn direct_connections(
 ) -> Vec<Leak> {
     let ends: BTreeMap<[SocketAddr; 2], &SocketEntry> =
         table.iter().map(|entry| ([entry.local, entry.remote], entry)).collect();
+
     let mut found = Vec::new();
     for entry in table.iter().filter(|entry| entry.state == SocketState::Connected) {
         // A connection has no inode until it is accepted, so the listener's holders stand in for that end.
         let accepted = ends.get(&[entry.remote, entry.local]).filter(|other| other.inode != 0);
         let other = accepted.copied().or_else(|| listener(table, entry.remote));
         let others = other.map(|other| snapshot.nodes_with(other.inode)).unwrap_or_default();
+
         for holder in snapshot.nodes_with(entry.inode) {
             for &peer in &others {
                 if holder.node == peer.node {
                     continue;
                 }
+
                 // Sort the ends, so that a connection seen from both ends is reported once.
                 let (between, ends) = if holder > peer {
                     ([peer, holder], [entry.remote, entry.local])
@@ -171,6 +179,7 @@ fn direct_connections(
             }
         }
     }
+
     found
 }
 
@@ -228,6 +237,7 @@ fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
         Holder::Unassigned(pid) => Some(*pid),
         Holder::Harness | Holder::Node(_) => None,
     };
+
     let mut suspects = BTreeMap::new();
     for (network, table) in &snapshot.tables {
         let is_node_network = snapshot.owner(*network).is_some();
@@ -247,6 +257,7 @@ fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
             suspects.insert(entry.inode, leak);
         }
     }
+
     suspects
 }
 

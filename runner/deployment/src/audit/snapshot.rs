@@ -126,6 +126,7 @@ pub(super) fn read(
         });
         snapshot.node_networks.insert(node, network.ok_or("a namespace is gone")?.st_ino);
     }
+
     // Read the tables before the holders. A socket without a holder must then have been closed
     // between the two reads. In the opposite order, it could also be a new socket.
     if snapshot.node_networks.is_empty() {
@@ -143,6 +144,7 @@ pub(super) fn read(
             snapshot.devices.insert(node, devices);
         }
     }
+
     read_holders(&mut snapshot, nodes, supervisor)?;
     Ok(snapshot)
 }
@@ -157,6 +159,7 @@ fn read_holders(
     // These are the harness's clients, probes and helpers. A probe runs in the network of its node, and holds copies of
     // the harness's sockets between fork and exec. Their sockets count as held by the harness.
     let helpers = helpers(&processes, supervisor);
+
     // The first search ignores networks, so that a probe is not taken for a part of its node.
     let mut node_processes = find_node_processes(nodes, &BTreeMap::new(), &processes);
     let is_outside_nodes =
@@ -166,17 +169,20 @@ fn read_holders(
         .copied()
         .filter(is_outside_nodes)
         .partition(|process| helpers.contains(&process.pid));
+
     // Any other process belongs to the node in whose network it runs.
     node_processes.extend(find_node_processes(
         &BTreeMap::new(),
         &snapshot.node_networks,
         &strangers,
     ));
+
     for helper in helpers {
         // A helper may run as another user. Its sockets then have no holder, and the audit looks again.
         let held = sockets_of(&helper.pid.to_string()).ok().flatten().unwrap_or_default();
         snapshot.add_holder(&held, Holder::Harness);
     }
+
     if snapshot.node_networks.is_empty() {
         for pid in unassigned_processes(&processes, &node_processes, supervisor) {
             // Ignore errors, because the process might not belong to a node.
@@ -184,6 +190,7 @@ fn read_holders(
             snapshot.add_holder(&held, Holder::Unassigned(pid));
         }
     }
+
     for node_process in node_processes {
         let process = node_process.pid.to_string();
         let network = match network_of(&process) {
@@ -192,17 +199,20 @@ fn read_holders(
             Err(_) if snapshot.node_networks.is_empty() => None,
             seen => seen?,
         };
+
         // A process that only its network tied to the node may have left since, as the holder of the namespaces does.
         let has_left = network != snapshot.node_networks.get(&node_process.node).copied();
         if has_left && strangers.iter().any(|stranger| stranger.pid == node_process.pid) {
             continue;
         }
+
         if let Some(network) = network {
             snapshot.process_networks.push((node_process, network));
         }
         let held = sockets_of(&process)?.unwrap_or_default();
         snapshot.add_holder(&held, Holder::Node(node_process));
     }
+
     let own = sockets_of("self")?.unwrap_or_default();
     snapshot.add_holder(&own, Holder::Harness);
     Ok(())
@@ -451,6 +461,7 @@ mod tests {
             assert!(Instant::now() < deadline, "`true` does not end");
             std::thread::sleep(Duration::from_millis(1));
         }
+
         // Check the process while it is a zombie, and again after it was reaped.
         for _ in 0..2 {
             assert_eq!(network_of(&process), Ok(None));
@@ -458,6 +469,7 @@ mod tests {
             assert!(sockets(&process).unwrap().is_none());
             ended.wait().unwrap();
         }
+
         let error = table_of("self", "no such table").unwrap_err();
         assert!(error.starts_with("/proc/self/net/no such table: No such file"), "{error}");
     }
@@ -474,6 +486,7 @@ mod tests {
                 .map(|node_process| node_process.pid)
                 .collect::<BTreeSet<i32>>()
         };
+
         let family = Family::start(Command::new("/bin/sh"));
         let [in_group, descendant, orphan_in_group, orphan] = family.others[..] else {
             panic!("{:?}", family.others)
@@ -481,9 +494,11 @@ mod tests {
         let kin = BTreeSet::from([family.leader(), in_group, descendant, orphan_in_group]);
         assert_eq!(found(&family, &BTreeMap::new()), kin);
         assert!(all_processes().unwrap().iter().any(|process| process.pid == orphan), "it lives");
+
         if let Err(why) = netns::probe() {
             return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
         }
+
         let namespaces = Namespaces::start(&[NODE]).unwrap();
         let handle = namespaces.handle(NODE).unwrap();
         let mut command = Command::new("/bin/sh");
@@ -491,10 +506,12 @@ mod tests {
         unsafe { command.pre_exec(move || Ok(handle.enter()?)) };
         let family = Family::start(command);
         let network = network_of(&family.leader().to_string()).unwrap().unwrap();
+
         // The process that creates the namespace is also in it, but does not belong to the node.
         let all = found(&family, &BTreeMap::from([(NODE, network)]));
         let wanted = family.others.iter().copied().chain([family.leader(), namespaces.holder()]);
         assert_eq!(all, wanted.collect());
+
         // The leader stands in for the supervisor, whose descendants are no helpers.
         let helpers = super::helpers(&all_processes().unwrap(), Some(family.leader()));
         assert!(helpers.contains(&namespaces.holder()));

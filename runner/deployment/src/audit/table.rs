@@ -97,8 +97,10 @@ mod tests {
             let found = own("tcp").into_iter().find(|e| (e.local, e.remote) == (local, remote));
             found.unwrap_or_else(|| panic!("{local} to {remote}"))
         };
+
         assert_eq!(find(from, at).state, SocketState::Connected);
         assert_eq!(find(at, from).inode, 0, "nobody has accepted it");
+
         let there = listener.accept().unwrap();
         assert_ne!(find(at, from).inode, 0);
         assert_eq!(find(at, "0.0.0.0:0".parse().unwrap()).state, SocketState::Listening);

@@ -52,9 +52,11 @@ fn clean() -> SocketSnapshot {
         entry("10.77.0.1:52", "10.77.0.1:2379", 7),
         listening("0.0.0.0:2379", 8),
     ];
+
     let mine = Holder::Node(of_n1);
     let holders = [(1, mine), (2, Holder::Harness), (3, Holder::Harness), (4, mine), (5, mine)];
     let holders = holders.into_iter().chain([(6, mine), (7, mine), (8, mine)]);
+
     SocketSnapshot {
         harness_network: MACHINE,
         node_networks: [(of_n1.node, 11), (of_n2.node, 12)].into(),
@@ -87,10 +89,12 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
             .to_owned(),
     ];
     assert_eq!(found(&snapshot), wanted);
+
     // A connection to another node that is not accepted yet.
     let mut snapshot = clean();
     snapshot.holders.insert(3, vec![Holder::Node(process(2, 200))]);
     assert!(found(&snapshot).iter().any(|leak| leak.contains("10.77.0.2:51 to 10.77.0.2:2380 in")));
+
     // In a shared network, a connection seen from both ends is reported once.
     let mut snapshot = SocketSnapshot { harness_network: MACHINE, ..SocketSnapshot::default() };
     let [a, b] = ["127.0.0.1:5", "127.0.0.1:6"];
@@ -98,10 +102,12 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
     snapshot.holders = [(21, vec![Holder::Node(process(2, 200))])].into();
     snapshot.holders.insert(22, vec![Holder::Harness]);
     assert_eq!(found(&snapshot), Vec::<String>::new());
+
     snapshot.holders.insert(22, vec![Holder::Node(process(1, 100))]);
     let wanted = "n1 (process 100) is connected to n2 (process 200) past the proxies, \
                   127.0.0.1:5 to 127.0.0.1:6 in the network of the harness";
     assert_eq!(found(&snapshot), [wanted]);
+
     // The leak is also found while one end is being closed.
     snapshot.tables[0].1[1].state = SocketState::Ending;
     assert_eq!(found(&snapshot), [wanted]);
@@ -112,6 +118,7 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
     let [of_n1, of_n2] = [process(1, 100), process(2, 200)];
     let mut snapshot = SocketSnapshot { harness_network: MACHINE, ..SocketSnapshot::default() };
     snapshot.process_networks = vec![(of_n1, MACHINE), (of_n2, MACHINE)];
+
     // Each node connects to the address that its peer advertises. The hub accepts the connection
     // there, and opens another one to the peer.
     let table = vec![
@@ -127,13 +134,17 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
     let holders = holders.into_iter().chain([(4, Holder::Node(of_n2)), (5, Holder::Harness)]);
     snapshot.holders = holders.map(|(inode, holder)| (inode, vec![holder])).collect();
     snapshot.holders.insert(6, vec![Holder::Node(of_n2), Holder::Node(process(2, 201))]);
+
     assert_eq!(found(&snapshot), Vec::<String>::new());
     assert!(unattributed_sockets(&snapshot).is_empty());
+
+    // Both nodes hold one socket.
     snapshot.holders.insert(1, vec![Holder::Node(of_n2), Holder::Node(of_n1)]);
     let wanted = "n1 (process 100) and n2 (process 200) hold the same socket, \
                   127.130.5.1:50 to 127.130.4.2:2380 in the network of the harness";
     assert_eq!(found(&snapshot), [wanted]);
     snapshot.holders.insert(1, vec![Holder::Node(of_n1)]);
+
     // A connection that bypasses the hub and is not accepted yet.
     snapshot.tables[0].1.push(entry("127.130.5.1:52", "127.130.5.2:2380", 7));
     snapshot.holders.insert(7, vec![Holder::Node(of_n1)]);
@@ -141,6 +152,8 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
                   127.130.5.1:52 to 127.130.5.2:2380 in the network of the harness";
     assert!(found(&snapshot).contains(&wanted.to_owned()), "{:?}", found(&snapshot));
     snapshot.tables[0].1.pop();
+
+    // The process of n2 is in a foreign network.
     snapshot.process_networks[1].1 = 99;
     let wanted =
         "n2 (process 200) is not in the network of its node but in a network outside this run";
@@ -156,6 +169,7 @@ fn a_network_has_only_processes_of_its_node_and_no_way_out() {
         (process(2, 202), 99),
     ]);
     snapshot.devices.insert(NodeId(2), ["lo", "eth0", "sit0", "eth1"].map(str::to_owned).to_vec());
+
     let wanted = [
         "n1 (process 101) is not in the network of its node but in the network of n2",
         "n1 (process 102) is not in the network of its node but in the network of the harness",
@@ -170,10 +184,12 @@ fn who_holds_what_nobody_holds_is_asked_twice() {
     let mut snapshot = clean();
     snapshot.holders.remove(&2);
     assert_eq!(found(&snapshot), Vec::<String>::new(), "it may have been closed meanwhile");
+
     let strangers = unattributed_sockets(&snapshot);
     assert_eq!(strangers.keys().collect::<Vec<_>>(), [&2]);
     let wanted = "no process of this run holds the end 10.77.0.2:2380 of a connection to 10.77.0.2:50 in the network of n1";
     assert_eq!(strangers[&2].to_string(), wanted);
+
     // In a shared network, any process may hold a connection.
     snapshot.node_networks.clear();
     assert!(unattributed_sockets(&snapshot).is_empty());
@@ -286,9 +302,11 @@ fn a_child_of_a_node_that_calls_another_is_seen() {
         // The child ends when its standard input is closed, even if it has left the group.
         shell.args(["-c", &format!("exec 3<&0; {}", start.replace(" &", " <&3 &")), "sh"]);
         shell.arg(std::env::current_exe().unwrap());
+
         let caller = Node::start(shell, &format!("call {at}"));
         let accepted = listener.accept().unwrap().0;
         let callee = Node::start(with(own(), vec![accepted.as_raw_fd()]), "wait");
+
         let error = seen([&caller, &callee], None).unwrap_err();
         let DeployError::Bypassed(leaks) = &error else { panic!("{error}") };
         let [Leak::Direct { between, .. }] = leaks.as_slice() else { panic!("{leaks:?}") };
@@ -309,11 +327,13 @@ fn a_process_that_has_left_its_node_is_seen_by_its_sockets() {
     let mut line = String::new();
     BufReader::new(supervisor.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let stray: i32 = line.trim().parse().unwrap();
+
     assert!(seen([&nodes[0], &nodes[1]], None).is_ok(), "without a supervisor nobody is below it");
     let error = seen_below([&nodes[0], &nodes[1]], None, Some(supervisor.pid())).unwrap_err();
     let DeployError::Bypassed(leaks) = &error else { panic!("{error}") };
     let [Leak::UnassignedProcess { pid, ends, .. }] = leaks.as_slice() else { panic!("{leaks:?}") };
     assert_eq!((*pid, ends[0]), (stray, listener.local_addr().unwrap()));
+
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(stray), nix::sys::signal::Signal::SIGKILL)
         .unwrap();
     assert!(seen_below([&nodes[0], &nodes[1]], None, Some(supervisor.pid())).is_ok());

@@ -41,6 +41,7 @@ pub(super) fn compose_up(
         "--no-build",
     ]);
     command.args(options);
+
     let log = folder.compose_log();
     let failed = |error: LaunchError| {
         Failure::environment(format!("Compose cannot create the project: {error}"))
@@ -54,6 +55,7 @@ pub(super) fn compose_up(
         network: None,
     };
     let pid = supervisor.process.spawn(spawn).map_err(failed)?;
+
     let deadline = Instant::now() + CREATION_LIMIT;
     let problem = loop {
         match supervisor.process.await_exit(pid, REPORT_INTERVAL) {
@@ -92,18 +94,21 @@ pub(super) fn find(
 ) -> Result<BTreeMap<Container, Inspected>, String> {
     let filter = format!("label={}={}", labels::RUN, layout.name);
     let ids = docker.call(&["ps", "--all", "--quiet", "--filter", &filter])?;
+
     let identify = |inspected: Inspected| {
         let label = |name: &str| inspected.config.labels.get(&format!("com.docker.compose.{name}"));
         let service = label("service")?.clone();
         let replica = label("container-number")?.parse().ok()?;
         Some((Container { service, replica }, inspected))
     };
+
     let inspected = docker.inspect(&ids.lines().collect::<Vec<_>>())?;
     let found: BTreeMap<Container, Inspected> =
         inspected.into_iter().filter_map(identify).collect();
     if found.keys().eq(layout.addresses.keys()) {
         return Ok(found);
     }
+
     let names =
         |all: Vec<&Container>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let created = names(found.keys().collect());
@@ -151,6 +156,7 @@ pub(super) fn check_mounts(
                 .flatten()
                 .any(|mount| mount.is_writable && mount.destination == target)
         };
+
         let mut protected = project.services[&container.service].protected.iter();
         if let Some(mount) = protected.find(|mount| is_writable(Path::new(&mount.target))) {
             let why = format!(

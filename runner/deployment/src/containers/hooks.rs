@@ -135,6 +135,7 @@ impl Hooks {
             let mut log = MaskedWriter::new(log, Secrets::new(self.secrets.clone()));
             let (mut reader, writer) = io::pipe()?;
             command.stdout(writer.try_clone()?).stderr(writer).process_group(0);
+
             std::thread::Builder::new().name("output".to_owned()).spawn_scoped(
                 scope,
                 move || {
@@ -145,11 +146,13 @@ impl Hooks {
                     }
                 },
             )?;
+
             let output = call::run_with_input(&mut command, Some(input), limit);
             // The command holds the pipe open, and the scope waits for the pipe's end.
             drop(command);
             output
         });
+
         match output.map_err(|error| error.to_string())?.status.code() {
             Some(0) => Ok(()),
             Some(code) => Err(format!("exit code {code}")),

@@ -41,6 +41,7 @@ impl Recreation {
             serde_json::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
         file["services"][service]["image"] = image.into();
         write_unmasked(&path, &format!("{file:#}\n"))?;
+
         let ignore_progress = &drop;
         let only_this_service = ["--no-deps", "--force-recreate", service];
         creation::compose_up(
@@ -51,6 +52,7 @@ impl Recreation {
             &only_this_service,
             ignore_progress,
         )?;
+
         supervisor
             .docker
             .call(&["update", "--restart=no", id])

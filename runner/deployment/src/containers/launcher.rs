@@ -110,8 +110,10 @@ impl ContainerLauncher {
             ended: Mutex::default(),
             hook: Mutex::default(),
         });
+
         let heard = Arc::clone(&exits);
         supervisor.process.on_exit(Box::new(move |exit| heard.record(exit)));
+
         Self {
             disks,
             clocks: NodeClocks::default(),
@@ -183,6 +185,7 @@ impl ContainerLauncher {
                 LaunchError::Refused(format!("link {}: {error}", link.display()))
             })?;
         }
+
         self.exits.lives.lock().remove(&index);
         let docker = self.docker();
         let id = &container.id;
@@ -196,6 +199,7 @@ impl ContainerLauncher {
             network: None,
         })?;
         self.exits.lives.lock().insert(index, ContainerStart { pid, ..ContainerStart::default() });
+
         let deadline = Instant::now() + START_LIMIT;
         while Instant::now() < deadline {
             match self.await_end(index, pid, POLL_INTERVAL) {
@@ -210,6 +214,7 @@ impl ContainerLauncher {
                 Err(error) => return Err(error),
             }
         }
+
         Err(LaunchError::Timeout {
             what: format!("the engine did not start {}", container.name),
             limit: START_LIMIT,
@@ -395,6 +400,7 @@ impl Launcher for Arc<ContainerLauncher> {
         else {
             return Err(LaunchError::Refused("the containers belong to no project".to_owned()));
         };
+
         let Container { service, id, .. } = &self.containers()[index];
         let [old, new] = [old, new].map(|spec| {
             let image =
@@ -404,6 +410,7 @@ impl Launcher for Arc<ContainerLauncher> {
         if old == new {
             return Ok(());
         }
+
         recreation
             .replace(&self.supervisor, project, (service, id), new)
             .map_err(|failure| LaunchError::Refused(failure.message))?;
@@ -422,6 +429,7 @@ impl Launcher for Arc<ContainerLauncher> {
         let life = self.update(index, |life| life.is_killed |= signal == NodeSignal::Kill);
         let life =
             life.ok_or_else(|| LaunchError::Refused(DeployError::NotRunning(node).to_string()))?;
+
         let stop_signal = self.wiring[index].stop_signal.as_deref().unwrap_or("SIGTERM");
         let docker = self.docker();
         let id = self.containers()[index].id.as_str();
@@ -439,6 +447,7 @@ impl Launcher for Arc<ContainerLauncher> {
             NodeSignal::Continue if life.is_paused => vec!["unpause"],
             NodeSignal::Stop | NodeSignal::Continue => return Ok(life.pid),
         };
+
         // A kill that the engine does not confirm may still take effect.
         docker.call(&[&command[..], &[id]].concat()).map_err(|why| match signal {
             NodeSignal::Kill => LaunchError::Timeout {
@@ -447,6 +456,7 @@ impl Launcher for Arc<ContainerLauncher> {
             },
             _ => LaunchError::Refused(why),
         })?;
+
         if matches!(signal, NodeSignal::Stop | NodeSignal::Continue) {
             self.update(index, |life| life.is_paused = signal == NodeSignal::Stop);
         }
@@ -582,6 +592,7 @@ impl Launcher for Arc<ContainerLauncher> {
                 return Err(LaunchError::Refused(why.clone()).into());
             }
         }
+
         let ids: Vec<&str> = containers.iter().map(|container| container.id.as_str()).collect();
         // No upgrade may replace a container while it is inspected.
         let _recreation_guard = self.recreation.lock();
@@ -595,6 +606,7 @@ impl Launcher for Arc<ContainerLauncher> {
                 return Err(LaunchError::Refused(why).into());
             }
         }
+
         Ok(0)
     }
 }

@@ -64,6 +64,7 @@ impl Layout {
             .iter()
             .copied()
             .find(|address| subnet.contains(*address));
+
         let mut free = subnet
             .addresses()
             .filter(|address| !fixed.contains(address) && Some(*address) != gateway);
@@ -75,11 +76,13 @@ impl Layout {
                 .hint("give the network a larger `subnet`")
             })
         };
+
         let gateway = match gateway {
             Some(given) => given,
             None => next_free()?,
         };
         self.networks.insert(key.to_owned(), Network { subnet, gateway });
+
         for (container, addresses) in &mut self.addresses {
             if let Some(attachment) = project.services[&container.service].networks.get(key) {
                 let address = match attachment.address {
@@ -163,6 +166,7 @@ fn choose_subnets<'a>(
             return Err(collision(project, key, *subnet, "another run"));
         }
     }
+
     let engine = networks.iter().map(|(subnet, _)| *subnet);
     let taken: Vec<Subnet> =
         routes.into_iter().chain(engine).chain(chosen.values().copied()).collect();
@@ -176,6 +180,7 @@ fn choose_subnets<'a>(
             chosen.insert(key, free.next().ok_or_else(none)?);
         }
     }
+
     Ok(chosen)
 }
 

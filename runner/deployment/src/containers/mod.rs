@@ -69,6 +69,7 @@ pub(super) fn start(
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
     let limit = settings.system.profile().nodes.ready_limit.unwrap_or_default().max(STEP_LIMIT);
+
     // `Inner` keeps the launcher only as a trait object, so the closure also leaves the concrete one here.
     let mut created = None;
     let inner = Inner::new(settings, clock, |settings, _| {
@@ -78,6 +79,7 @@ pub(super) fn start(
         created = Some((Arc::clone(&launcher), policies));
         Ok::<_, Failure>((Box::new(launcher), traffic))
     })?;
+
     let mut processes = Vec::new();
     if let Some((launcher, policies)) = created {
         let startup = Startup::new(project, launcher.containers(), &policies);
@@ -86,5 +88,6 @@ pub(super) fn start(
             Failure::environment(format!("a thread cannot be started: {error}"))
         })?;
     }
+
     Ok(inner.await_first(processes, on_wait)?)
 }

@@ -62,6 +62,7 @@ impl Override<'_> {
         for (variable, value) in assertions::variables(&Path::new(SHARED_FOLDER).join(SDK_FILE)) {
             entry["environment"][variable] = json!(value);
         }
+
         let first = Container { service: name.to_owned(), replica: 1 };
         if service.container_name.is_some() {
             entry["container_name"] = json!(self.layout.container_name(self.project, &first));
@@ -69,6 +70,7 @@ impl Override<'_> {
         if let Some(address) = self.layout.name_server(&first) {
             entry["dns"] = json!([address]);
         }
+
         // The images have been fetched and recorded.
         if service.pull_policy.is_some() {
             entry["pull_policy"] = json!("never");
@@ -76,12 +78,14 @@ impl Override<'_> {
         if service.has_log_server {
             entry["logging"] = json!({"driver": "json-file"});
         }
+
         // Compose 1 would wait for a condition even though it starts nothing.
         if self.project.compose.is_legacy {
             for other in service.depends_on.keys() {
                 entry["depends_on"][other] = json!({"condition": "service_started"});
             }
         }
+
         // The file cannot give replicas different addresses, so they are connected anew after their creation.
         if service.replicas == 1
             && let Some(addresses) = self.layout.addresses.get(&first)
@@ -91,6 +95,7 @@ impl Override<'_> {
                     json!({"ipv4_address": address, "aliases": aliases(self.project, &first, key)});
             }
         }
+
         entry
     }
 

@@ -104,11 +104,15 @@ mod tests {
                 .stdout(Stdio::piped())
                 .spawn()
                 .unwrap();
+
+            // Once `cat` echoes a byte, the whole tree of processes runs.
             shell.stdin.as_mut().unwrap().write_all(b"a").unwrap();
             shell.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+
             let servers = behind_shell(process_tree(shell.id().cast_signed()), Signal::SIGTERM);
             let names: String = servers.into_iter().map(|pid| read(pid, "comm")).collect();
             shell.wait().unwrap();
+
             assert_eq!(names, "cat\n".repeat(count), "{line}");
         }
     }

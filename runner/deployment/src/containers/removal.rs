@@ -167,6 +167,7 @@ pub enum Leftover {
 pub fn leftovers(docker: &Docker) -> Result<BTreeMap<String, Leftover>, String> {
     let this_process =
         Owner::current().map_err(|error| format!("this process cannot be identified: {error}"))?;
+
     let format = format!(r#"{{{{.Label "{}"}}}} {{{{.Label "{}"}}}}"#, labels::RUN, labels::OWNER);
     let mut owners = BTreeMap::new();
     for kind in Kind::ALL {
@@ -176,6 +177,7 @@ pub fn leftovers(docker: &Docker) -> Result<BTreeMap<String, Leftover>, String> 
             }
         }
     }
+
     let judge = |(project, owner): (String, String)| {
         let leftover = match this_process.liveness_of(&owner) {
             Liveness::Alive => Leftover::Kept("its run is alive"),

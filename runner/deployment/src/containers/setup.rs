@@ -64,6 +64,7 @@ pub(super) fn create(
     let unknown = |error| Failure::environment(format!("the run cannot be given a name: {error}"));
     let owner = Owner::current().map_err(unknown)?;
     let random = Seed::draw().map_err(unknown)?;
+
     let mut reservations = Vec::new();
     let neighbours = Neighbours {
         routes: subnets::routes(&fs::read_to_string("/proc/net/route").unwrap_or_default()),
@@ -73,6 +74,7 @@ pub(super) fn create(
         },
     };
     let layout = Layout::new(project, random.0, neighbours)?;
+
     let disks = if supervisor.disks().is_some() {
         settings.nodes.values().map(|paths| paths.data.clone()).collect()
     } else {
@@ -82,6 +84,7 @@ pub(super) fn create(
     // because requests of Compose may still create things.
     let removal = Removal { project: Some(layout.name.clone()), is_unsettled: true, disks };
     supervisor.run_at_end(removal.arguments()).map_err(DeployError::from)?;
+
     let supervisor = ProjectSupervisor {
         process: supervisor,
         docker,
@@ -104,19 +107,23 @@ impl Setup<'_> {
         let uplinks = self.uplinks(&supervisor.docker)?;
         let shared = self.shared_folders()?;
         let volumes = self.volume_folders(&supervisor)?;
+
         let owner = &owner.with_device(uplinks.devices().first());
         let devices = &uplinks.devices().to_vec();
         let libraries = BTreeMap::new();
         let file = Override { project, layout, owner, devices, shared, volumes, libraries };
         let traffic = self.traffic(uplinks)?;
         let mut found = self.create_containers(&supervisor, file, on_wait)?;
+
         // Compose has ended, so a removal need no longer wait for its requests.
         supervisor.removal.is_unsettled = false;
         supervisor.process.run_at_end(supervisor.removal.arguments()).map_err(DeployError::from)?;
+
         creation::check_networks(project, layout, &found)?;
         creation::check_mounts(project, &found)?;
         creation::adjust(&supervisor.docker, project, layout, &found)
             .map_err(Failure::environment)?;
+
         // A run with a variant has upgrades, which replace containers. Only the name of a container
         // stays the same, so it serves as the ID.
         if settings.node.variant.is_some() {
@@ -127,6 +134,7 @@ impl Setup<'_> {
         for (container, inspected) in &found {
             project.set_id(container.clone(), inspected.id.clone());
         }
+
         let policies =
             found.values().map(|inspected| inspected.host_config.restart_policy.clone()).collect();
         let containers = found
@@ -134,6 +142,7 @@ impl Setup<'_> {
             .map(|(container, inspected)| self.container(container, inspected))
             .collect();
         let wiring = self.wiring(&found);
+
         let copied = super::side_by_side(found.keys().zip(&wiring), |(container, details)| {
             details.hooks.copy_files().map_err(|why| {
                 Failure::environment(format!(
@@ -142,6 +151,7 @@ impl Setup<'_> {
             })
         });
         copied.into_iter().collect::<Result<(), _>>()?;
+
         let launcher = ContainerLauncher::new(supervisor, disks, containers, wiring);
         *launcher.recreation.lock() =
             Some(Recreation { folder: self.folder.clone(), name: layout.name.clone() });
@@ -267,6 +277,7 @@ impl Setup<'_> {
         let mut folders = BTreeMap::new();
         let owners = volumes::of_nodes(self.project);
         let obstacle = disk_obstacle();
+
         if supervisor.process.disks().is_some() {
             let without_volume = self
                 .project
@@ -280,9 +291,11 @@ impl Setup<'_> {
                     .hint("choose other faults with `--faults`"));
             }
         }
+
         if obstacle.is_some() {
             return Ok(folders);
         }
+
         for (key, node) in owners {
             let path = self.folder.node_data(node).join(key);
             create_folder(&path, 0o755)?;
@@ -314,6 +327,7 @@ impl Setup<'_> {
         let service = &project.services[&container.service];
         let mut provisions = service.provisions.clone();
         provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
+
         let mut options = self.labels().to_vec();
         // The hook's container is created in the first network, and connected to the others afterwards.
         let mut network_keys = layout.addresses[container].keys();
@@ -330,6 +344,7 @@ impl Setup<'_> {
             }
             None => options.push("--network=none".to_owned()),
         }
+
         let connect_arguments = |key: &String| {
             [layout.endpoint_options(project, container, key, "--alias"), vec![layout.name_of(key)]]
                 .concat()

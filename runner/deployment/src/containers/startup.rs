@@ -191,6 +191,7 @@ impl<'a> Startup<'a> {
         let health = state.health.as_ref().map(|health| health.status.as_str());
         self.started[index].get_or_insert_with(Instant::now);
         self.checks[index] = health_check_quote(state);
+
         self.stages[index] = match (state.running, health) {
             (true, Some("unhealthy")) if self.is_health_needed(&container.service) => {
                 let what = format!("is unhealthy{}", self.checks[index]);
@@ -262,6 +263,7 @@ impl<'a> Startup<'a> {
         loop {
             let awaited = self.awaited(Instant::now());
             let Some(&(first, step)) = awaited.first() else { break };
+
             let at_same_step = awaited.iter().filter(|(_, other)| *other == step);
             let names: Vec<&str> =
                 at_same_step.map(|(index, _)| self.containers[*index].name.as_str()).collect();
@@ -271,6 +273,7 @@ impl<'a> Startup<'a> {
                 let late = self.failure(first, &what, &self.containers[first].log);
                 return Err(late.hint("`start_limit` says how long that may take"));
             }
+
             let mut due = self.due(Instant::now());
             if due.is_empty() {
                 std::thread::sleep(POLL_INTERVAL);
@@ -278,6 +281,7 @@ impl<'a> Startup<'a> {
                 // Only a first start counts as progress, and a retry does not.
                 deadline = Instant::now() + limit;
             }
+
             // A container with `pre_start` hooks becomes due again when they have ended.
             due.retain(|index| !self.begin_pre_start(launcher, *index));
             let start = |index: usize| self.start_container(index, launcher, start_node);
@@ -288,9 +292,11 @@ impl<'a> Startup<'a> {
                 self.stages[index] = Stage::Checking;
                 self.tasks[index] = launcher.latest_task(index);
             }
+
             self.collect_ended_hooks(launcher)?;
             self.observe_running(launcher)?;
         }
+
         self.warn_of_unhealthy(launcher);
         Ok(processes)
     }
@@ -372,12 +378,14 @@ impl<'a> Startup<'a> {
         let Container { name, service, node, .. } = &self.containers[index];
         let node = node.map(|node| format!(" ({node})")).unwrap_or_default();
         let message = format!("the container {name}{node} {what}");
+
         let lines = excerpt(log);
         let log_start = head(log, SEARCHED_BYTES);
         let searched_text = [what, &log_start, &lines.concat()].concat().to_lowercase();
         let protected = self.project.services[service].protected.iter();
         let read_only_paths =
             Vec::from_iter(protected.map(|mount| mount.source.display().to_string())).join(" or ");
+
         let mut failure = if read_only_paths.is_empty() {
             Failure::environment(message)
         } else if searched_text.contains("read-only file system") {
@@ -389,11 +397,13 @@ impl<'a> Startup<'a> {
             Failure::environment(message)
                 .hint(format!("it cannot write to {read_only_paths} without `-- keep_data=true`"))
         };
+
         if NO_NETWORK.iter().any(|text| searched_text.contains(text)) {
             failure = failure.hint(
                 "containers reach only each other during a run, so put downloads into the image",
             );
         }
+
         failure.details(lines).hint(format!("its whole log is {}", log.display()))
     }
 }

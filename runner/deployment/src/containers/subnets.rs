@@ -93,8 +93,10 @@ mod tests {
             + &line([0; 4], [0; 4])
             + &line([0; 4], [128, 0, 0, 0])
             + &line([10, 0, 0, 0], [255, 0, 0, 0]);
+
         let mut taken = routes(&table);
         assert_eq!(taken, [subnet("10.0.0.0/8")]);
+
         taken.push(subnet("100.64.3.128/25"));
         let first: Vec<Subnet> = free(&taken, 2).take(2).collect();
         assert_eq!(first, [subnet("100.64.2.0/24"), subnet("100.64.4.0/24")]);

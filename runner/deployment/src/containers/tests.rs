@@ -51,6 +51,7 @@ fn project() -> Project {
             ..Service::default()
         }
     };
+
     let db = Service {
         container_name: Some("main".to_owned()),
         protected: vec![systems::compose::ProtectedMount {
@@ -64,12 +65,14 @@ fn project() -> Project {
     let app = service(1, &[], Some(("init", Condition::Completed)));
     let services =
         [("app", app), ("db", db), ("init", init), ("peer", service(2, &["both"], None))];
+
     let volumes = [
         ("data", Volume { has_fixed_name: true, ..Volume::default() }),
         ("both", Volume::default()),
         ("theirs", Volume { is_external: true, ..Volume::default() }),
         ("nfs", Volume { has_own_driver: true, ..Volume::default() }),
     ];
+
     let mut project = Project::default();
     project.services = services.map(|(name, service)| (name.to_owned(), service)).into();
     project.volumes = volumes.map(|(name, volume)| (name.to_owned(), volume)).into();
@@ -79,6 +82,7 @@ fn project() -> Project {
     for (node, service, replica) in [(1, "db", 1), (2, "peer", 1), (3, "peer", 2)] {
         project.nodes.insert(NodeId(node), Container { service: service.to_owned(), replica });
     }
+
     project
 }
 
@@ -96,17 +100,20 @@ fn fixed_addresses_are_kept_and_a_fixed_subnet_in_use_is_named() {
         vec!["fd00::/64".to_owned(), "10.5.0.0/24".to_owned()];
     let db = project.services.get_mut("db").unwrap();
     db.networks.get_mut("net").unwrap().address = Some([10, 5, 0, 3].into());
+
     let addresses = layout(&project, "10.6.0.0/16", "").unwrap().addresses;
     assert_eq!(
         addresses.values().map(|by_network| by_network["net"].octets()[3]).collect::<Vec<_>>(),
         [2, 3, 4, 5, 6]
     );
+
     let failure = layout(&project, "10.5.0.0/16", "").unwrap_err();
     assert_eq!(
         failure.message,
         "the file fixes the subnet 10.5.0.0/24, which the network `other` uses"
     );
     assert_eq!(failure.details, ["subnet: 10.5.0.0/24", "ipv4_address: 10.5.0.3"]);
+
     assert!(
         layout(&project, "10.6.0.0/16", "10.5.0.0/24").unwrap_err().message.contains("another run")
     );
@@ -117,6 +124,7 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
     let project = project();
     let layout = layout(&project, "10.128.0.0/24", "10.128.1.0/24").unwrap();
     assert_eq!(volumes::of_nodes(&project), [("data", NodeId(1))].into());
+
     let file = Override {
         project: &project,
         layout: &layout,
@@ -126,10 +134,12 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
         volumes: [("data", PathBuf::from("/n1/data"))].into(),
         libraries: [("db".to_owned(), PathBuf::from("/ours.so"))].into(),
     };
+
     let file: Value = serde_json::from_str(&file.text()).unwrap();
     let db = &file["services"]["db"];
     let net = &file["networks"]["net"];
     let name = &layout.name;
+
     assert_eq!(db["container_name"], format!("{name}-db-1"));
     assert_eq!(
         db["networks"]["net"],
@@ -138,17 +148,21 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
     assert_eq!(db["volumes"][0]["source"], "/a$$b");
     assert!(db["volumes"].as_array().unwrap().contains(&json!("/mine:/conf:ro")));
     assert_eq!((&db["dns"], &net["internal"]), (&json!(["10.128.2.1"]), &json!(false)));
+
     let has_library = |service: &Value| service["volumes"].to_string().contains("libvoidstar.so");
     assert_eq!([db, &file["services"]["peer"]].map(has_library), [true, false]);
     assert_eq!(file["services"]["peer"].get("networks"), None);
+
     assert_eq!(net["driver_opts"], json!({"parent": "up0", "macvlan_mode": "vepa"}));
     assert_eq!(net["ipam"]["config"][0]["subnet"], "10.128.2.0/24");
+
     assert_eq!(file["volumes"].as_object().unwrap().keys().collect::<Vec<_>>(), ["both", "data"]);
     let data = &file["volumes"]["data"];
     assert_eq!(
         (&data["name"], &data["driver_opts"]["device"]),
         (&json!(format!("{name}_data")), &json!("/n1/data"))
     );
+
     assert!([db, net, data].iter().all(|resource| resource["labels"]["harness.run"] == *name));
 }
 
@@ -208,23 +222,29 @@ fn a_container_starts_when_all_replicas_of_its_dependencies_are_far_enough() {
     let containers = containers(Path::new(""));
     let mut startup = Startup::new(&project, &containers, &policies(["always"; 5]));
     assert_eq!(startup.due(Instant::now()), [1, 3, 4]);
+
     // Each step: a container, its state, and the containers that are due afterwards.
     let steps: [(usize, ContainerState, &[usize]); 9] = [
         (1, running(""), &[3, 4]),
+        // `init` waits until both replicas of `peer` are healthy.
         (3, running("healthy"), &[4]),
         (4, running("starting"), &[]),
         (4, running("healthy"), &[2]),
         (2, running(""), &[]),
+        // The policy restarts `init` after its failure.
         (2, exited(1), &[2]),
         (2, running(""), &[]),
+        // `app` waits until `init` has completed.
         (2, exited(0), &[0]),
         (0, running("starting"), &[]),
     ];
+
     for (index, state, due) in steps {
         startup.observe(index, &state).unwrap();
         assert_eq!(startup.due(Instant::now() + LIMIT), due, "{index} {state:?}");
         assert!(!startup.awaited(Instant::now()).is_empty());
     }
+
     startup.observe(0, &running("healthy")).unwrap();
     assert!(startup.awaited(Instant::now()).is_empty());
 }
@@ -240,6 +260,7 @@ fn an_optional_dependency_may_fail_or_be_unhealthy() {
             let app = project.services.get_mut("app").unwrap();
             app.depends_on.insert("init".to_owned(), condition);
             app.optional = is_optional.then(|| "init".to_owned()).into_iter().collect();
+
             let mut startup = Startup::new(&project, &containers, &policies([""; 5]));
             assert_eq!(startup.observe(2, &state).is_ok(), is_optional);
             assert_eq!(startup.due(Instant::now()).contains(&0), is_optional);
@@ -260,6 +281,7 @@ fn a_failure_says_if_the_run_has_forbidden_what_the_container_tried() {
         std::fs::write(&containers[1].log, log).unwrap();
         Startup::new(&project, &containers, &policies([""; 5])).observe(1, &exited(1)).unwrap_err()
     };
+
     assert!(failure("/conf: Read-only file system").message.starts_with("`db` writes to /mine"));
     let is_offline = |log| failure(log).hints.concat().contains("reach only each other");
     assert_eq!(["Could not resolve 'mirror'", "no such flag"].map(is_offline), [true, false]);
@@ -274,6 +296,7 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
     let environment =
         [("KEY", "a\nb\n"), ("PW", "s3cret")].map(|(name, value)| (name.into(), value.into()));
     let first = Hook { environment: environment.into(), user: Some("7".to_owned()), ..hook("one") };
+
     let hooks = Hooks {
         docker: fake(folder.path(), body),
         id: "db".to_owned(),
@@ -289,8 +312,10 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
         secrets: vec![Secret { name: "PW".to_owned(), value: "s3cret".to_owned() }],
         limit: LIMIT,
     };
+
     hooks.pre_start().unwrap();
     assert_eq!(hooks.post_start().unwrap_err(), "failed in hook 2 of `post_start` (exit code 3)");
+
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     let calls = "create --network=a --volumes-from=db store migrate\nnetwork connect b new\nstart --attach new\n\
         rm --volumes new\nexec --user=7 db one\nKEY\nPW=s3cret\na\nb\nexec db fail\n";
@@ -303,12 +328,14 @@ fn a_job_is_awaited_for_a_while_and_health_only_if_no_setup_follows() {
     let mut project = project();
     let containers = containers(Path::new(""));
     project.jobs = vec!["app".to_owned()];
+
     for has_setup in [false, true] {
         project.has_setup = has_setup;
         let before = Instant::now();
         let mut startup = Startup::new(&project, &containers, &policies([""; 5]));
         let states = [running(""), running("unhealthy"), exited(0), running(""), running("")];
         states.iter().enumerate().for_each(|(index, state)| startup.observe(index, state).unwrap());
+
         let health: &[_] = if has_setup { &[] } else { &[(1, "become healthy")] };
         assert_eq!(startup.awaited(before), [&[(0, "complete")], health].concat());
         assert_eq!(startup.awaited(Instant::now() + LIMIT), health);
@@ -358,10 +385,12 @@ fn only_dead_runs_are_removed_and_only_by_label() {
         *" rm "*) echo "$*" >> calls; touch "$1.gone";;
         esac"#
     );
+
     let docker = fake(folder.path(), &body);
     let runs = leftovers(&docker).unwrap();
     let dead = runs.iter().filter(|(_, run)| matches!(run, Leftover::Dead(_)));
     assert_eq!((runs.len(), dead.count()), (4, 1));
+
     let Leftover::Dead(removal) = &runs["old"] else { panic!("{runs:?}") };
     let removed: Vec<Kind> =
         removal.execute(&docker).unwrap().into_iter().map(|(kind, _)| kind).collect();
@@ -421,21 +450,27 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
         containers,
         vec![LaunchDetails::default()],
     ));
+
     let exits = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&exits);
     launcher.on_exit(Box::new(move |exit| heard.lock().push(exit.status)));
+
     let live = |end: &dyn Fn()| {
         let pid = launcher.start_container(0).unwrap();
         end();
         launcher.await_exit(NodeProcess { node, pid }, LIMIT)
     };
     let write = |name: &str| std::fs::write(folder.path().join(name), "2").unwrap();
+
     live(&|| assert!(launcher.signal(node, NodeSignal::Kill).is_ok())).unwrap();
     assert!(launcher.signal(node, NodeSignal::Kill).is_err());
+
     live(&|| write("end")).unwrap();
     assert!(launcher.audit(&BTreeMap::new, None).is_ok());
+
     assert!(live(&|| write("lost")).unwrap_err().to_string().contains("db-1 was lost"));
     assert!(launcher.audit(&BTreeMap::new, None).is_err());
+
     assert_eq!(*exits.lock(), [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)]);
     assert_eq!(
         std::fs::read_to_string(&launcher.containers()[0].log).unwrap(),

@@ -58,6 +58,7 @@ impl Kept {
                 return Some(Action::Restart);
             }
         }
+
         let Phase::Ended(status) = phase(self.index) else { return None };
         let has_failed = !status.is_some_and(ExitStatus::is_success);
         if self.policy.always_restarts() || (has_failed && self.policy.restarts()) {
@@ -86,6 +87,7 @@ pub(super) fn start(
             tended.push(Kept { index, policy, host, ended_at: None });
         }
     }
+
     let launcher = Arc::downgrade(launcher);
     let watch = move || {
         while let Some(launcher) = launcher.upgrade() {
@@ -93,6 +95,7 @@ pub(super) fn start(
             if is_supervisor_gone || tended.is_empty() {
                 break;
             }
+
             for kept in &mut tended {
                 attend(&launcher, kept);
             }

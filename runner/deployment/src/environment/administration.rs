@@ -267,6 +267,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         let administrator = self.administrator()?;
         let mut newest = self.latest_members.lock().await;
         let deadline = Instant::now() + limit;
+
         // The term of the leader that was asked last.
         let mut asked_term = None;
         loop {
@@ -296,6 +297,7 @@ impl<W: RunObserver> RealEnvironment<W> {
                     }
                 },
             };
+
             if Instant::now() >= deadline {
                 let seconds = limit.as_secs();
                 self.timed_out.lock().extend(nodes);
@@ -359,6 +361,7 @@ impl<W: RunObserver> RealEnvironment<W> {
                 self.run_blocking(move |deployment| deployment.inner.wipe(node)).await?;
             }
             let started = self.run_blocking(move |deployment| deployment.restart(node)).await;
+
             let ended = async {
                 while !is_dead() {
                     sleep(PAUSE).await;
@@ -375,12 +378,14 @@ impl<W: RunObserver> RealEnvironment<W> {
                 }
             }
         }
+
         Err(failed(format!("the successor of {node} ended at each start")))
     }
 
     /// Asks the leader to transfer its leadership, and waits for a leader of a later term, which need not be `to`.
     async fn hand_over(&self, to: NodeId) -> Result<Handover, EnvironmentError> {
         let administrator = self.administrator()?;
+
         // Waiting for a paused node would delay the transfer until the pause is over.
         let nodes = self.deployment.nodes().len();
         let views = self.views_until(|views| has_current_leader(views, nodes)).await?;
@@ -390,6 +395,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         if from == to {
             return Err(failed(format!("{to} leads already")));
         }
+
         let asked = administrator.transfer(*address, self.deployment.member(to), CALL_LIMIT).await;
         let end = Instant::now() + HANDOVER_LIMIT;
         loop {
@@ -428,6 +434,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             for &node in nodes {
                 self.deployment.record_removal(node).map_err(|error| failed(error.to_string()))?;
             }
+
             let leaving: Vec<Member> =
                 nodes.iter().map(|node| self.deployment.member(*node)).collect();
             let was_requested = AtomicBool::new(false);
@@ -437,6 +444,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             };
             let has_left = |members: &Members| removal(members, &leaving).is_none();
             let result = self.change_members(nodes, REMOVE_LIMIT, has_left, next_change).await;
+
             for &node in nodes {
                 match result {
                     Ok(_) => self.deployment.mark_removed(node),
@@ -532,7 +540,9 @@ mod tests {
         assert_eq!(leader(&told).unwrap().1.member.node, NodeId(2));
         let settled = latest_configuration(&told).unwrap();
         assert_eq!((settled.index, settled.voters[0].node), (6, NodeId(3)));
+
         assert!(latest_configuration(&views(&[(1, true, 5, false)])).is_none());
+
         let mut joined = views(&[(0, false, 0, true)]);
         joined[0].1.voters.clear();
         assert!(latest_configuration(&joined).is_none(), "it has heard of no cluster yet");

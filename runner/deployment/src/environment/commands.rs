@@ -54,6 +54,7 @@ impl Deployment {
         let Some(lifecycle) = self.tested_system().lifecycle() else { return Ok(String::new()) };
         let Some(limit) = lifecycle.limit_of(call) else { return Ok(String::new()) };
         let spec = self.inner.spec(node).map_err(|error| error.to_string())?;
+
         let deadline = Instant::now() + limit;
         let is_over = || is_cancelled() || Instant::now() >= deadline;
         let mut last_failure = None;
@@ -66,11 +67,13 @@ impl Deployment {
                 Ok(None) => break,
                 Err(how) => last_failure = Some(how),
             }
+
             if call.step == CommandStep::Inject || Instant::now() + PAUSE >= deadline {
                 break;
             }
             std::thread::sleep(PAUSE);
         }
+
         let how =
             last_failure.unwrap_or_else(|| format!("did not end within {}", duration::text(limit)));
         Err(format!("`{}` for {node} {how}", call.step.name()))
@@ -102,11 +105,13 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         if is_built_in {
             return Box::pin(self.deployment.maintain(node, call));
         }
+
         let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
         let leader = match kind {
             Some(kind) => self.leader_of(kind),
             None => Environment::leader(self),
         };
+
         // The future owns `waiting`, so the blocking thread sees when the future is dropped.
         let waiting = Arc::new(());
         let caller = Arc::downgrade(&waiting);

@@ -40,11 +40,13 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
                 let reason = "this deployment has no folder for backups".to_owned();
                 return RestoreOutcome::NotTaken { reason };
             };
+
             let number = {
                 let mut log = self.restores.lock();
                 log.begun += 1;
                 log.begun
             };
+
             let addresses = self.deployment.client_addresses();
             let trial = BackupTrial {
                 travel_time: self.deployment.travel_time(),
@@ -54,6 +56,7 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
                 folder: folder.restore(number),
                 now: &|| self.now(),
             };
+
             match try_backup(trial).await {
                 Ok(state) => self.restores.lock().add(state),
                 Err(outcome) => outcome,
@@ -75,8 +78,10 @@ mod tests {
             let keys = serde_json::from_value(keys).unwrap();
             json!(log.add(RestoredState { from: Nanos(1), until: Nanos(2), revision: None, keys }))
         };
+
         let first = json!({"kept": "1", "changed": "2", "deleted": "3"});
         assert_eq!(add(first.clone())["changes"], first);
+
         let second = add(json!({"kept": "1", "changed": "4", "new": "5"}));
         assert_eq!(second["changes"], json!({"changed": "4", "deleted": null, "new": "5"}));
         assert_eq!(second["number"], 2);

@@ -174,11 +174,13 @@ mod tests {
                 .unwrap();
         };
         let bundle = || Bundle::around(&folder.path().join("my.toml")).unwrap();
+
         write("my.toml", "");
         write("lib/node.py", "one");
         fs::write(other.path().join("shared"), "linked").unwrap();
         symlink(other.path().join("shared"), folder.path().join("lib/shared")).unwrap();
         symlink("..", folder.path().join("lib/up")).unwrap();
+
         let first = bundle();
         for name in [".git/HEAD", "target/CACHEDIR.TAG", "results/1/plan.json", "lib/__pycache__/a"]
         {
@@ -191,6 +193,7 @@ mod tests {
         first.pack(super::super::protocol::chunks(|bytes| spool.append(bytes))).unwrap();
         spool.unpack(&other.path().join("copy")).unwrap();
         assert_eq!(fs::read_to_string(other.path().join("copy/lib/shared")).unwrap(), "linked");
+
         write("lib/node.py", "two");
         assert_ne!(bundle().name, first.name);
     }

@@ -93,6 +93,7 @@ mod tests {
                 let own = own.cast_signed();
                 (own + ahead * SECOND.cast_signed() + own / 1_000_000 * ppm).cast_unsigned()
             };
+
             let mut clock = HostClock::default();
             let times = (50..3_000).map(|ask| ask * SECOND / 5);
             for asked in times.clone() {
@@ -101,6 +102,7 @@ mod tests {
                 let longest = [100_000, 50_000_000, 50_000_000][random.next_u32() as usize % 3];
                 clock.add(asked, host_at(read), read + random.next_u64() % longest, 0);
             }
+
             let errors = times.skip(20).map(|own| clock.convert(host_at(own)).abs_diff(own));
             let worst = errors.max().unwrap();
             let stated = clock.offset().1;

@@ -89,15 +89,18 @@ impl Connection {
             to_agent: Mutex::new(Some(to_agent)),
             calls: Mutex::new(Calls { last_id: 0, open: Some(BTreeMap::new()), ended: None }),
         });
+
         let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
         let reader = Arc::clone(&connection);
         let sampler = Arc::clone(&connection);
         let no_thread =
             |error| Failure::environment(format!("a thread cannot be started: {error}"));
         thread("host").spawn(move || reader.read(from_agent)).map_err(no_thread)?;
+
         for _ in 0..FIRST_SAMPLES {
             connection.sample_clock(CALL_LIMIT);
         }
+
         let keep_sampling = move || {
             while sampler.ended().is_none() {
                 std::thread::sleep(CLOCK_INTERVAL);
@@ -105,6 +108,7 @@ impl Connection {
             }
         };
         thread("host-clock").spawn(keep_sampling).map_err(no_thread)?;
+
         Ok(connection)
     }
 
@@ -277,6 +281,7 @@ impl Call<'_> {
                 }
             }
         };
+
         let unreadable = |error| Refusal::Broken(format!("its reply cannot be read: {error}"));
         let reply = reply.and_then(|value| serde_json::from_value(value).map_err(unreadable));
         Some(reply.map_err(|refusal| match refusal {

@@ -88,6 +88,7 @@ impl Fleet {
             settings.folder.clone().ok_or_else(|| Failure::usage("hosts need a run folder"))?;
         let unwritable =
             |error| Failure::environment(format!("the run folder cannot be written: {error}"));
+
         let host_count = connections.len();
         let nodes = settings.nodes.len() as u16;
         let mut hosts = Vec::new();
@@ -97,6 +98,7 @@ impl Fleet {
             let dropped = AtomicU64::new(0);
             hosts.push(Host { connection, nodes, spool, dropped });
         }
+
         let mut files = BTreeMap::new();
         for (node, paths) in &settings.nodes {
             let log = Mutex::new(StampedLog::create(&folder, *node).map_err(unwritable)?);
@@ -105,6 +107,7 @@ impl Fleet {
                 NodeFiles { log, assertions: assertion_file(&*settings.system, &paths.data) },
             );
         }
+
         let fleet = Arc::new(Self {
             hosts,
             folder,
@@ -117,6 +120,7 @@ impl Fleet {
             loss: watch::Sender::new(None),
             fetched: Mutex::default(),
         });
+
         for (index, host) in fleet.hosts.iter().enumerate() {
             let inbox = Inbox { fleet: Arc::downgrade(&fleet), index };
             let listener = host.connection.listener.get_or_init(|| Box::new(inbox));
@@ -125,6 +129,7 @@ impl Fleet {
                 listener.lost();
             }
         }
+
         Ok(fleet)
     }
 

@@ -80,6 +80,7 @@ pub(super) fn start(
         });
         started.map_err(|error| failure_with_host(&fleet, error))
     });
+
     started.map_err(|failure| {
         let failure = fleet.loss().unwrap_or(failure);
         // The files may explain the failure, but their absence must not hide it.
@@ -107,10 +108,12 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
     let failed = |error: &dyn std::fmt::Display| {
         Failure::environment(format!("the network between the hosts cannot start: {error}"))
     };
+
     let ports: Vec<SocketAddr> =
         fleet.ask_all(|_| Request::Listen).map_err(|error| failed(&error))?;
     let own_ip = wildcard_address(&ports)?;
     let socket = UdpSocket::bind(SocketAddr::new(own_ip, 0)).map_err(|error| failed(&error))?;
+
     let rules = traffic::hosts::base_rules(settings);
     let addresses = fleet.addresses(&ports);
     let mut layout =
@@ -120,9 +123,11 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
         // All packets then pass through this machine, where the capture and the proxies run.
         layout = layout.central();
     }
+
     let agents = Box::new(paths::Agents(Arc::clone(fleet)));
     let network = PacketNetwork::start_main(&layout, socket, rules, agents);
     let network = Arc::new(network.map_err(|error| failed(&error))?);
+
     deploy_on_agents(fleet, &layout, settings)?;
     paths::check(fleet, &network, &ports)?;
     paths::watch(fleet, &network).map_err(|error| failed(&error))?;

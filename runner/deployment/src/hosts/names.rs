@@ -62,6 +62,7 @@ mod tests {
     fn a_file_names_the_same_hosts_however_it_was_saved() {
         let wanted = ["a", "ada@b", "ssh://c:2222"];
         assert_eq!(names("a, ada@b,ssh://c:2222,").unwrap(), wanted);
+
         let text = "\u{feff}# the rack\r\na\r\n\r\n  ada@b # spare\r\nssh://c:2222";
         for bytes in [text.into(), Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))] {
             let file = tempfile::NamedTempFile::new().unwrap();

@@ -64,6 +64,7 @@ impl Ssh {
         let size = program.metadata().map_err(|error| unreadable(&error))?.len().to_string();
         let script =
             SCRIPT.replace("NAME", NAME.as_ref().map_err(unreadable)?).replace("SIZE", &size);
+
         let (ssh, mut to_agent, mut from_agent) = Self::spawn(host, &script.replace('\n', "; "))
             .map_err(|error| {
                 Failure::usage(format!(
@@ -71,6 +72,7 @@ impl Ssh {
                 ))
                 .hint("install the package `openssh-client`")
             })?;
+
         let failure = match next_mark(&mut from_agent) {
             Err(error) => ssh.unreachable(host, &error),
             Ok(machine) => match check_machine(host, &machine) {
@@ -81,6 +83,7 @@ impl Ssh {
                 },
             },
         };
+
         drop(to_agent);
         ssh.end(END_LIMIT);
         Err(failure)

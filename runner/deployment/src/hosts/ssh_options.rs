@@ -93,8 +93,11 @@ mod tests {
             _ => None,
         };
         let of = |host: &str| with_options(&[host.to_owned()], None, 2, &jumps_of).join(" ");
+
         assert_eq!(of("near").matches("ControlMaster=no").count(), 1);
         let far = of("db");
+
+        // The two jump hosts and `db` are three hops.
         assert_eq!(far.matches("ControlMaster=no").count(), 3, "{far}");
         assert!(far.contains("[%%h]:%%p") && far.ends_with(" '-p2222' '--' 'ada@::1' db"), "{far}");
         assert!(of("circle").contains("-Jcircle"));

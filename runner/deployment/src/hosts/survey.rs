@@ -60,6 +60,7 @@ fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, F
     let results: Vec<Result<_, Failure>> = side_by_side(setup.hosts.iter(), connect);
     let connections: Vec<_> =
         results.iter().flatten().map(|(connection, _)| Arc::clone(connection)).collect();
+
     let mut usable = Vec::new();
     let mut failures = Vec::new();
     for result in results {
@@ -68,6 +69,7 @@ fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, F
             Ok((_, Err(failure))) | Err(failure) => failures.push(failure),
         }
     }
+
     let mut failures = failures.into_iter();
     let Some(first) = failures.next() else { return Ok(usable) };
     connections.iter().for_each(|connection| connection.close());
@@ -86,6 +88,7 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
         bundles.push(bundle);
         Ok::<_, std::io::Error>(place)
     };
+
     let system = match is_file(&name) {
         false => Place::Named(name.into()),
         true => copy(Path::new(&name), Bundle::around).map_err(|error| {
@@ -93,6 +96,7 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
                 .hint("move the file, and what its nodes need, to a folder of their own")
         })?,
     };
+
     let program = program.map(|path| match path.components().count() {
         1 => Ok(Place::Named(path)),
         _ => copy(&path, Bundle::of_file).map_err(|error| {
@@ -101,6 +105,7 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
         }),
     });
     let program = program.transpose()?;
+
     let has_shards = setup.has_shards;
     Ok((SystemCopy { system, program, arguments, isolation, has_shards }, bundles))
 }
@@ -120,6 +125,7 @@ fn examine(
         sent.map_err(|error| LaunchError::Refused(error.to_string()))?;
         connection.begin(Request::Store(bundle.name.clone())).wait(TRANSFER_LIMIT)
     };
+
     let not_copied = |error: LaunchError| {
         let why = format!("the system cannot be copied to the host {host}: {error}");
         connection.loss().unwrap_or(Failure::environment(why))
@@ -127,6 +133,7 @@ fn examine(
     for bundle in bundles {
         send(bundle).map_err(not_copied)?;
     }
+
     let answer: Result<HostFacts, Unfit> =
         connection.begin(Request::Survey(system.clone())).wait(CALL_LIMIT).map_err(not_copied)?;
     let round_trip = connection.clock.lock().round_trip();

@@ -322,6 +322,7 @@ mod tests {
         let choose =
             |reach, seed| Place::choose(&Confined::entry(folder.path()), reach, seed).unwrap();
         assert!(choose(DamageScope::AtRest, 1).is_none());
+
         let mut offsets = BTreeSet::new();
         for seed in 0..30 {
             let (flipped, undo) = choose(DamageScope::Anywhere, seed).unwrap().flip().unwrap();
@@ -363,6 +364,7 @@ mod tests {
             }
             fs::write(&file, "keep").unwrap();
             std::os::unix::fs::symlink(user.path().join(link), at).unwrap();
+
             let data = records::confine(&run.path().join("nodes/n1/data"));
             assert!(Place::choose(&data, DamageScope::Anywhere, 1).unwrap().is_none());
             let refusal = wipe(&data, SystemTime::UNIX_EPOCH).unwrap_err().to_string();
@@ -370,6 +372,7 @@ mod tests {
                 refusal.contains(&format!("{link} ")) && refusal.contains("--results"),
                 "{refusal}"
             );
+
             // A link to files that the node only reads is removed.
             let later = SystemTime::now() + std::time::Duration::from_secs(1);
             assert_eq!(wipe(&data, later).ok(), link.ends_with("wal").then_some(false));
@@ -384,6 +387,7 @@ mod tests {
         let far = 1 << 39;
         let file = data.join("map").create().unwrap();
         file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
+
         let (cut, undo) =
             Place::choose(&data, DamageScope::Anywhere, 1).unwrap().unwrap().truncate().unwrap();
         assert_eq!((cut.length, cut.removed, undo.apply().unwrap()), (far, far, true));
@@ -400,14 +404,17 @@ mod tests {
             let place = Place::choose(&Confined::entry(folder.path()), DamageScope::Anywhere, 1)
                 .unwrap()
                 .unwrap();
+
             let (truncated, undo) = place.truncate().unwrap();
             let mut left = fs::read(&path).unwrap();
             assert_eq!(left, content[..truncated.length as usize]);
             assert_eq!(truncated.length + truncated.removed, 1003);
+
             if has_appended {
                 left.push(5);
                 fs::write(&path, &left).unwrap();
             }
+
             assert_eq!(undo.apply().unwrap(), !has_appended);
             assert_eq!(fs::read(&path).unwrap(), if has_appended { left } else { content });
         }

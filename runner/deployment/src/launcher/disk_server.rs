@@ -84,6 +84,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
     let uses_listeners = getsockopt(&input, sockopt::SockType).is_ok();
     let sources =
         if uses_listeners { vec![input.as_fd(), socket.as_fd()] } else { vec![socket.as_fd()] };
+
     // By the folder of each disk: the socket that takes listeners to its thread.
     let mut inboxes = BTreeMap::<Vec<u8>, UnixDatagram>::new();
     loop {
@@ -91,6 +92,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
         if let Some(ended) = disks.extract_if(.., |disk| disk.is_finished()).next() {
             return ended.join().unwrap_or_else(|_| Err(Error::other("its thread panicked")));
         }
+
         for &source in &sources {
             let Some((text, descriptor)) = receive_descriptor(source)? else { continue };
             // A listener comes with the folder of its disk. Any other datagram is a mount request.
@@ -98,6 +100,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
                 send_descriptor(inbox.as_raw_fd(), &[], descriptor.as_fd())?;
                 continue;
             }
+
             let request: MountRequest = serde_json::from_slice(&text)?;
             let inbox = if uses_listeners {
                 let (sender, inbox) = UnixDatagram::pair()?;

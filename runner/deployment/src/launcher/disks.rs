@@ -149,6 +149,7 @@ impl DiskSet {
             std::fs::create_dir_all(&paths.data).map_err(text)?;
             // Below `/proc/PID/root`, an absolute link would lead back to the root of this process.
             let real = paths.data.canonicalize().map_err(text)?;
+
             let folder = paths.data.clone();
             let request = MountRequest { folder, promises, capacity: CAPACITY_GIB << 30 };
             let connection = mount(socket, &request).map_err(text)?;
@@ -159,15 +160,18 @@ impl DiskSet {
             connection
                 .receive::<IgnoredAny>()
                 .map_err(|why| format!("the disk of {node}: {why}"))?;
+
             disks.connections.insert(*node, Mutex::new(connection));
             disks.mount_points.insert(*node, paths.data.clone());
             let below = real.strip_prefix("/").unwrap_or(&real);
             let folder = Path::new("/proc").join(pid.to_string()).join("root").join(below);
+
             // This makes the kernel ask the disk who owns its root. Until then the kernel assumes
             // user 0, and a user namespace without that user may not write there.
             std::fs::metadata(&folder).map_err(text)?;
             disks.folders.insert(*node, Confined::mounted(&folder).map_err(text)?);
         }
+
         Ok(disks)
     }
 
@@ -358,17 +362,21 @@ mod tests {
             std::fs::File::options().write(true).open(&path).unwrap().set_modified(time).unwrap();
         }
         let before = Image::of(folder.path()).unwrap();
+
         for seed in 0..20 {
             let disks = set(folder.path());
             let flipped = disks.flip(NodeId(1), seed).unwrap().unwrap();
             assert_eq!(flipped.file, "old");
             assert!(flipped.offset < 200_000 - 64 * 1024, "{flipped:?}");
+
             let bytes = std::fs::read(folder.path().join("old")).unwrap();
             let wrong: Vec<usize> = (0..bytes.len()).filter(|place| bytes[*place] != 7).collect();
             assert_eq!(wrong, [flipped.offset as usize]);
+
             assert!(disks.flip_back(NodeId(1)).unwrap());
             assert!(!disks.flip_back(NodeId(1)).unwrap(), "only once");
             assert_eq!(Image::of(folder.path()).unwrap(), before);
+
             // The flip updated the file's modification time, so backdate it again.
             let time = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000);
             let old = std::fs::File::options().write(true).open(folder.path().join("old"));
@@ -385,7 +393,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
         let cases: [Rewritten; 4] = [
+            // The file is untouched, so the bit is turned back.
             (None, true, Some(&[7; 100])),
+            // The node has written the file anew, so the file stays as it is.
             (Some(&[9; 100]), false, Some(&[9; 100])),
             (Some(&[7; 100]), false, Some(&[7; 100])),
             (Some(&[]), false, Some(&[])),
@@ -397,11 +407,13 @@ mod tests {
                 let options = std::fs::File::options().write(true).open(file(name));
                 options.unwrap().set_modified(time).unwrap();
             }
+
             let disks = set(folder.path());
             assert_eq!(disks.flip(NodeId(1), 1).unwrap().unwrap().file, "old");
             if let Some(bytes) = anew {
                 std::fs::write(file("old"), bytes).unwrap();
             }
+
             assert_eq!(disks.flip_back(NodeId(1)).unwrap(), turned, "{anew:?}");
             assert_eq!(std::fs::read(file("old")).ok().as_deref(), request);
         }
@@ -415,8 +427,10 @@ mod tests {
         }
         std::fs::create_dir(folder.path().join("log")).unwrap();
         std::fs::write(folder.path().join("log/1"), "x").unwrap();
+
         let disks = set(folder.path());
         let flipped = disks.flip(NodeId(1), 1).unwrap().unwrap();
+
         disks.wipe(NodeId(1)).unwrap();
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
         let byte = b'x' ^ (1 << flipped.bit);
@@ -454,13 +468,16 @@ mod tests {
     fn a_release_waits_for_no_answer_and_leaves_none_to_others() {
         let folder = tempfile::tempdir().unwrap();
         let (disks, mut theirs) = played(folder.path(), Duration::from_secs(10));
+
         // The disk sends no answer yet. `release` returns anyway, because it does not wait for
         // answers.
         disks.release();
         disks.release();
+
         let refused = serde_json::to_string(&Err::<DiskReply, _>("no")).unwrap() + "\n";
         theirs.write_all((answer(1) + &refused + &answer(3)).as_bytes()).unwrap();
         assert_eq!(disks.request(NodeId(1), DiskCommand::Look).unwrap().figures.syncs, 3);
+
         let mut told = String::new();
         drop(disks);
         std::io::Read::read_to_string(&mut theirs, &mut told).unwrap();

@@ -32,6 +32,7 @@ impl FaultCommands {
             } else {
                 command.attempt(is_over)
             };
+
             if output.is_cancelled() {
                 return Ok(None);
             }
@@ -40,10 +41,12 @@ impl FaultCommands {
             }
             last_line = output.last_line();
         }
+
         if call.step == CommandStep::Heal {
             // Dropping the entry ends what `inject` has left in the background.
             self.0.lock().remove(&key());
         }
+
         Ok(Some(last_line))
     }
 

@@ -26,6 +26,7 @@ pub(super) fn write_all(
         format!("cannot create {} for {}: {error}", path.display(), spec.node)
     };
     let work = confine(&workplace.folder);
+
     if !in_data {
         for folder in [&work, data] {
             let created = folder.create_folder().and_then(|folder| give(&folder, account));
@@ -39,6 +40,7 @@ pub(super) fn write_all(
             create_shared_folder(&shared).map_err(|error| failed(&shared, error))?;
         }
     }
+
     let folder = if in_data { data } else { &work };
     let files = lifecycle.files(spec);
     for file in files.iter().filter(|file| file.is_data == in_data) {

@@ -109,9 +109,11 @@ impl Launcher for LocalLauncher {
         let no_command = || LaunchError::Refused(format!("{node} has no `prepare`"));
         let NodeCommand { program, args, env } =
             step.command(system, spec).ok_or_else(no_command)?;
+
         // The values of the variables are left out, because they may be passwords.
         let variables: Vec<&String> = env.iter().map(|(name, _)| name).collect();
         tracing::debug!(%node, ?program, ?args, ?variables, ?log, "starting a node");
+
         let network = spec.host.as_ref().map(namespace_paths);
         let names = spec.host.as_ref().and_then(|host| host.names().cloned());
         let machine = spec.host.as_ref().and_then(|host| host.machine().cloned());
@@ -122,6 +124,7 @@ impl Launcher for LocalLauncher {
         {
             workplace.needed.push(folder.to_owned());
         }
+
         let disk = self.disks.mount_point(node);
         // The process stays paused until it follows the node's clocks, so that it never reads the real time.
         let is_held = self.clocks.is_skewed(node);
@@ -136,11 +139,14 @@ impl Launcher for LocalLauncher {
             may_wrap_server: system.lifecycle().is_some() && step != Step::Prepare,
             restart_codes: restart_codes.unwrap_or_default().to_vec(),
         };
+
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
         let node_log = NodeLog::new(&log, &system.profile().nodes.crash_marks);
         let search = FileSearch::new(node_log, &spec.data, &env);
+
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;
+
         if let Some(owner) = self.supervisor.pid() {
             let processes = move || marks.processes(owner.cast_signed(), pid);
             self.side_logs.follow(node, search, processes.clone());
@@ -150,6 +156,7 @@ impl Launcher for LocalLauncher {
             // This fails only if the node has been killed meanwhile.
             let _ = self.supervisor.signal(node, NodeSignal::Continue);
         }
+
         Ok(pid)
     }
 

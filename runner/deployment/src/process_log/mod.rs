@@ -345,10 +345,12 @@ impl ProcessLog {
             self.early_exits.insert((node, pid), exit);
             return false;
         };
+
         let mut state = std::mem::take(state);
         if status.is_among(self.restart_codes(node)) {
             state.intents.push(Intent::Restart);
         }
+
         let was_kill_intended =
             state.intents.iter().any(|intent| matches!(intent, Intent::Kill | Intent::Force));
         let is_killed_by_harness = was_kill_intended && status == ExitStatus::Signal(libc::SIGKILL);
@@ -356,9 +358,11 @@ impl ProcessLog {
         if log.iter().any(|line| is_failed_leak_check(line)) {
             self.unchecked_for_leaks.insert(node);
         }
+
         let kind = ExitKind::of(status, &log, self.restart_codes(node));
         let cause = cause(&state.intents, status, kind);
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
+
         // A command that succeeds during the start and leaves processes has put its server into the background.
         let is_starting =
             state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
@@ -369,6 +373,7 @@ impl ProcessLog {
         {
             self.in_background.insert(node);
         }
+
         let log = match cause {
             ExitCause::Unexplained | ExitCause::Permitted | ExitCause::NotReady => log,
             ExitCause::Fault | ExitCause::Stop => Vec::new(),
@@ -462,10 +467,12 @@ fn cause(intents: &[Intent], status: ExitStatus, kind: ExitKind) -> ExitCause {
     let is_code = matches!(status, ExitStatus::Code(_)) && !status.is_crash_signal();
     let exited_with_error = is_code && !status.is_success() && status != RUST_PANIC;
     let aborted = is_code || status.is_signal(libc::SIGABRT);
+
     // With damaged files, a node may also hang during its start.
     let may_exit = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
     let is_run_stopping = intents.contains(&Intent::Stop);
     let permitted = if is_run_stopping { ExitCause::Stop } else { ExitCause::Permitted };
+
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         // These intents do not explain a panic, but a later intent still may.

@@ -32,43 +32,56 @@ fn only_what_was_asked_for_explains_an_exit() {
     use ExitStatus::{Code, Signal};
     use Intent::{Force, Kill, KillUnready, PermitExit, Remove, Stop};
     let cases: [(&[Intent], _, _); 36] = [
+        // A stop explains the usual ways to end on a signal.
         (&[Stop], Code(143), ExitCause::Stop),
         (&[Stop], Signal(2), ExitCause::Stop),
+        // Without an intent, no exit is expected.
         (&[], Code(143), ExitCause::Unexplained),
+        // A removed node may end with an error, but must not panic.
         (&[Remove], Code(255), ExitCause::Fault),
         (&[Remove], Code(101), ExitCause::Unexplained),
+        // A kill explains only SIGKILL.
         (&[Kill], Code(255), ExitCause::Unexplained),
         (&[Remove, Kill], Signal(9), ExitCause::Fault),
+        // Without an intent, even a clean exit is unexplained.
         (&[], Code(0), ExitCause::Unexplained),
         (&[], Signal(9), ExitCause::Unexplained),
         (&[], Signal(15), ExitCause::Unexplained),
+        // A kill explains SIGKILL, and no other signal or code.
         (&[Kill], Signal(9), ExitCause::Fault),
         (&[Kill], Signal(6), ExitCause::Unexplained),
         (&[Kill], Signal(15), ExitCause::Unexplained),
         (&[Kill], Code(101), ExitCause::Unexplained),
+        // The first intent that fits gives the cause.
         (&[Kill, Stop], Signal(9), ExitCause::Fault),
         (&[KillUnready], Signal(9), ExitCause::NotReady),
         (&[KillUnready, Stop], Signal(9), ExitCause::NotReady),
         (&[Stop, KillUnready], Signal(9), ExitCause::Stop),
+        // A stop explains every end but a crash.
         (&[Stop], Code(0), ExitCause::Stop),
         (&[Stop], Signal(15), ExitCause::Stop),
         (&[Stop], Signal(9), ExitCause::Stop),
         (&[Stop], Code(1), ExitCause::Stop),
         (&[Stop], Signal(11), ExitCause::Unexplained),
         (&[Stop, Force], Signal(9), ExitCause::Stop),
+        // Once the run stops, a permitted exit counts as part of the stop.
         (&[Intent::PermitAbort, Stop], Signal(6), ExitCause::Stop),
         (&[PermitExit], Code(255), ExitCause::Permitted),
         (&[Intent::PermitAbort], Signal(6), ExitCause::Permitted),
         (&[Intent::PermitAbort], Signal(11), ExitCause::Unexplained),
         (&[PermitExit, Intent::PermitAbort, Stop], Code(1), ExitCause::Stop),
+        // `PermitExit` covers only an error code: no success, panic or signal.
         (&[PermitExit], Code(0), ExitCause::Unexplained),
         (&[PermitExit], Code(101), ExitCause::Unexplained),
         (&[PermitExit], Signal(6), ExitCause::Unexplained),
+        // A node that may exit may also hang during its start.
         (&[PermitExit, KillUnready], Signal(9), ExitCause::Permitted),
         (&[PermitExit, KillUnready], Signal(6), ExitCause::Unexplained),
+        // With two intents, the status tells which one applies.
         (&[PermitExit, Kill], Signal(9), ExitCause::Fault),
         (&[PermitExit, Kill], Code(255), ExitCause::Permitted),
     ];
+
     for (intents, status, wanted) in cases {
         let mut process_log = process_log();
         for intent in intents {
@@ -201,13 +214,16 @@ fn an_exit_may_be_heard_of_before_the_start() {
 fn a_node_is_live_while_it_serves_and_is_not_paused() {
     let mut process_log = process_log();
     assert!(process_log.live().is_empty());
+
     let address = "127.0.0.1:1".parse().expect("an address");
     let addresses = NodeAddresses { peer: address, client: address };
     assert!(!process_log.ready(NODE, 41, addresses), "a process that is not there any more");
     assert!(process_log.ready(NODE, 42, addresses));
     assert_eq!(process_log.live(), [NODE]);
+
     process_log.paused(NODE, true);
     assert!(process_log.live().is_empty());
+
     process_log.paused(NODE, false);
     assert!(process_log.exited(exit(ExitStatus::Code(0))));
     assert!(process_log.live().is_empty());
@@ -219,10 +235,14 @@ fn only_a_listed_exit_without_a_panic_asks_for_a_restart() {
     let log = tempfile::NamedTempFile::new().unwrap();
     for (code, text, cause) in [
         (3, "stepping down", ExitCause::Permitted),
+        // This code is not listed.
         (4, "stepping down", ExitCause::Unexplained),
+        // A listed code does not excuse a panic.
         (3, GO_PANIC, ExitCause::Unexplained),
+        // Without a panic in the log, 101 is a code like any other.
         (101, "stepping down", ExitCause::Permitted),
         (101, "thread 'main' panicked at a.rs:1:1:", ExitCause::Unexplained),
+        // This code stands for SIGSEGV.
         (139, "", ExitCause::Unexplained),
     ] {
         let mut process_log = process_log();

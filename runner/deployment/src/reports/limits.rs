@@ -250,12 +250,15 @@ mod tests {
             file.set_modified(at(changed)).unwrap();
             path
         });
+
         let changed = changed_files(paths.to_vec(), at(2));
         let watched = Vec::from_iter(changed.flat_map(|path| WatchedFile::new(path, Nanos(0))));
+
         let [.., messages, block] = paths;
         File::options().append(true).open(messages).unwrap().write_all(b"8").unwrap();
         fs::read(&block).unwrap();
         fs::remove_file(&block).unwrap();
+
         let are_read = watched.iter().map(|file| file.is_read(|| vec![block.clone()]));
         assert_eq!(Vec::from_iter(are_read), [true, false]);
     }

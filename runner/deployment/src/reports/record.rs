@@ -21,6 +21,7 @@ pub(crate) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
         };
         (node.to_string(), record)
     });
+
     DeploymentRecord {
         // The version of the format.
         deployment: 1,

@@ -64,6 +64,7 @@ impl Deployment {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
             let StartSettings { system, nodes, .. } = settings;
+
             let first_host = match (traffic.namespaces(), nodes.keys().next()) {
                 (Some(namespaces), Some(node)) => namespaces.handle(*node),
                 _ => None,
@@ -74,6 +75,7 @@ impl Deployment {
             });
             let is_private = true;
             supervisor.start_disks(is_private, user_namespace)?;
+
             let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
             let has_own_faults = system
                 .lifecycle()
@@ -85,6 +87,7 @@ impl Deployment {
                     "own faults cannot see simulated disks otherwise; leave out the disk faults";
                 return Err(DeployError::Namespaces(why.to_owned()));
             }
+
             Ok((Box::new(launcher), traffic))
         })
     }

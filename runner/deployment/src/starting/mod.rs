@@ -78,6 +78,7 @@ impl Inner {
         let running_nodes =
             Box::new(move || log_for_traffic.lock().running().into_iter().collect());
         let (launcher, traffic) = create(&settings, running_nodes)?;
+
         // The reference is weak, because a thread of the launcher may keep the hook for longer than
         // the network may exist.
         let log_for_hook = Arc::clone(&process_log);
@@ -92,6 +93,7 @@ impl Inner {
                 traffic.set_upstream(exit.node, None);
             }
         }));
+
         Ok(Self {
             starts: settings.nodes.keys().map(|node| (*node, Mutex::default())).collect(),
             settings,

@@ -76,6 +76,7 @@ impl Inner {
                     format!("was not prepared within {} s (`start_limit`)", limit.as_secs());
                 return Err(self.not_ready(first.node, reason));
             }
+
             for process in std::mem::take(&mut running) {
                 match self.launcher.await_exit(process, PAUSE) {
                     Ok(status) if status.is_success() => {

@@ -50,6 +50,7 @@ impl Inner {
         let is_abandoned = AtomicBool::new(false);
         let is_over = &|| is_abandoned.load(Ordering::Relaxed) || Instant::now() >= deadline;
         let (sender, results) = mpsc::channel();
+
         std::thread::scope(|scope| {
             for &process in processes {
                 let sender = sender.clone();
@@ -60,6 +61,7 @@ impl Inner {
                     let _ = sender.send((process, result));
                 });
             }
+
             let result = self.collect(&results, missing, on_wait);
             is_abandoned.store(true, Ordering::Relaxed);
             result
@@ -85,6 +87,7 @@ impl Inner {
                 on_wait(describe(&missing.lock()));
                 continue;
             };
+
             missing.lock().remove(&process.node);
             match result {
                 Ok(()) => ready.push(process),
@@ -94,6 +97,7 @@ impl Inner {
                 }
             }
         }
+
         match late.into_values().next() {
             Some(error) => Err(error),
             None => Ok(()),
@@ -124,6 +128,7 @@ impl Inner {
         let own = self.traffic.fixed_addresses(node).ok_or(DeployError::NoSuchNode(node))?.own;
         tracing::debug!(%node, pid = process.pid, ?own, "waiting until a node is ready");
         let readiness = self.readiness(node, own)?;
+
         let mut missing = "its `ready` command did not end".to_owned();
         let mut searched = Instant::now();
         loop {
@@ -149,6 +154,7 @@ impl Inner {
                     began.elapsed().clamp(shortest, longest)
                 }
             };
+
             on_missing(missing.clone());
             self.check_panics([node], &mut searched)?;
             // The wait for an exit is also the pause between two checks.
@@ -165,6 +171,7 @@ impl Inner {
             };
             return Err(self.not_ready(node, reason));
         }
+
         self.admit(process, own)
     }
 

@@ -175,12 +175,14 @@ impl Inner {
         if is_dead && self.process_log.lock().last_cause(node) == Some(ExitCause::NotReady) {
             return Err(self.not_ready(node, super::not_ready_in(limit)));
         }
+
         if is_dead {
             self.await_turn(node)?;
             if requester == Requester::Fault {
                 self.active_faults.lock().calm_since = Instant::now();
             }
         }
+
         // For a running node, the limit counts from the last fault or the last start of a node.
         let began = if is_dead { Instant::now() } else { self.active_faults.lock().calm_since };
         let is_overdue = || self.is_overdue(lifecycle, began);
@@ -190,6 +192,7 @@ impl Inner {
             if is_ready {
                 return Ok(process);
             }
+
             let Err(error) = self.connect_fixed(process, limit, &is_overdue, &drop) else {
                 return Ok(process);
             };
@@ -200,6 +203,7 @@ impl Inner {
             if !self.process_log.lock().awaits_restart(node) {
                 return Err(error);
             }
+
             std::thread::sleep(RESTART_PAUSE);
         }
     }
@@ -315,6 +319,7 @@ mod tests {
             std::fs::write(&path, format!("{order}\n{FILE}")).unwrap();
             let selection = Selection { name: path.display().to_string(), ..Selection::default() };
             let system = create_for(&selection, ClientKind::Program, NO_DRIVERS).unwrap();
+
             let nodes = [1, 2, 3, 4].map(NodeId);
             let wait =
                 longest_wait_for_turn(system.profile().nodes.lifecycle.as_ref().unwrap(), &nodes);

@@ -157,12 +157,14 @@ impl Sandbox {
         let network = self.traffic.packet_network().ok_or(io::ErrorKind::Unsupported)?;
         network.switch_power(node, PowerStep::Reset).map_err(Error::other)?;
         self.folder.log.remove()?;
+
         let earlier_packets = self.packets();
         let own = spec.addresses.map(|fixed| fixed.own);
         let pid = self.launcher.start(system, spec, Step::Restart).map_err(|error| {
             Error::other(format!("a sandbox needs Linux 5.12 and PID namespaces ({error})"))
         })?;
         self.traffic.set_upstream(node, own);
+
         // The `ready` command is not run, because it would see the files of the live node.
         let ports = system.profile().nodes.ports(node);
         let ready = system.lifecycle().and_then(|lifecycle| lifecycle.ready_port(spec));
@@ -171,6 +173,7 @@ impl Sandbox {
             (Some(own), Some(port)) => Some(SocketAddr::new(own.client.ip(), port)),
             _ => None,
         };
+
         Ok(SandboxServer {
             sandbox: self,
             process: NodeProcess { node, pid },
@@ -203,6 +206,7 @@ impl Sandbox {
         if let Some(what) = seen.limitations.keys().find(|what| what.is_refusal()) {
             return Some(format!("the simulated disk {what}"));
         }
+
         let nodes = &self.folder.nodes;
         let run = self.folder.live.parent()?.canonicalize().ok()?;
         let mut targets = nodes
@@ -218,6 +222,7 @@ impl Sandbox {
                 outside.display()
             ));
         }
+
         let log = logs::tail(&self.folder.log.path(), 0).ok()?.to_lowercase();
         let errors = [Errno::EROFS, Errno::ENOSPC, Errno::EACCES, Errno::EXDEV].map(Errno::desc);
         let error = errors.into_iter().find(|error| log.contains(&error.to_lowercase()))?;
@@ -373,9 +378,11 @@ impl LaterChanges {
                 }
                 continue;
             };
+
             if copied_bytes >= COPY_LIMIT_BYTES {
                 return Err(Error::other(format!("{} is too large to copy", from.display())));
             }
+
             copy_attributes(&metadata, &copy)?;
             if has_changed(&source, since) {
                 let shows_reads =
@@ -385,6 +392,7 @@ impl LaterChanges {
                 self.0.push((source, watched_copy));
             }
         }
+
         Ok(())
     }
 
@@ -420,10 +428,13 @@ mod tests {
         let to = tempfile::tempdir().unwrap();
         Confined::new(from.path(), 0).join("index").write("7").unwrap();
         let future = SystemTime::now() + Duration::from_secs(3600);
+
         for (since, is_doubted) in [(future, false), (UNIX_EPOCH, true)] {
             let mut changes = LaterChanges::default();
             changes.copy(from.path(), &Confined::new(to.path(), 0).join("work"), since).unwrap();
             assert_eq!(changes.used(), is_doubted.then_some(from.path()));
+
+            // The server has not read the copy of the file yet. The test reads it below.
             changes.0.retain(|(path, _)| path.is_file());
             assert!(changes.0.iter().all(|(_, copy)| copy.is_none() || changes.used().is_none()));
             assert_eq!(fs::read_to_string(to.path().join("work/index")).unwrap(), "7");

@@ -158,11 +158,13 @@ impl Inner {
                 self.services.lock().start_error = Some(error);
                 break;
             }
+
             let awaits_restart = self.process_log.lock().awaits_restart(node);
             if !awaits_restart || self.has_exited_too_often(node) {
                 *advice = advice.take().or_else(|| self.service_advice(node));
                 return Err(error);
             }
+
             sleep(RESTART_PAUSE);
             self.await_closed_ports(node)?;
             let step = if self.was_ever_ready(node) { Step::Restart } else { Step::Start };
@@ -248,6 +250,7 @@ impl Inner {
         if self.active_faults.lock().holds(node) {
             return;
         }
+
         let awaits_restart = self.process_log.lock().awaits_restart(node);
         let mut services = self.services.lock();
         if !awaits_restart {
@@ -260,6 +263,7 @@ impl Inner {
             services.given_up.remove(&node);
             return;
         }
+
         let now = Instant::now();
         let first = Restarts { began: now, last_down: now };
         let mut began = services.restarted.entry(node).or_insert(first).began;
@@ -269,6 +273,7 @@ impl Inner {
             self.services.lock().given_up.insert(node);
             return;
         }
+
         if self.await_turn(node).is_ok() {
             // A start that fails is in the process log, by which the run is judged.
             let _ = self.restart_slowly(node, lifecycle, Requester::ServiceManager);
@@ -277,6 +282,7 @@ impl Inner {
             // running, and a node that has missed its limit is not awaited.
             began = Instant::now();
         }
+
         self.services.lock().restarted.insert(node, Restarts { began, last_down: Instant::now() });
     }
 

@@ -92,6 +92,7 @@ pub(super) fn start(
     let (log, output) = ChildLog::new(log, secrets).map_err(cannot_share_log)?;
     let (ready, ready_writer) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
+
     let mut command = base_command(spawn);
     command.stdout(output.try_clone().map_err(cannot_share_log)?).stderr(output);
     // A held child is paused before its first instruction.
@@ -101,11 +102,13 @@ pub(super) fn start(
     if let Some(join_disks) = join_disks {
         join_disks(&mut command);
     }
+
     let namespaces = spawn.network.as_ref().map(open_namespaces).transpose()?;
     let marks = NodeMarks::new(spawn.node, spawn.network.as_ref().map(|paths| paths.net.as_path()));
     let namespaces =
         namespaces.map(|namespaces| namespaces.with_names(names).with_machine(machine));
     set_up_child(&mut command, &ready_writer, namespaces, workplace.clone(), confinement);
+
     let process = command.spawn().map_err(|error| {
         let why = workplace.as_ref().map(workplace::explain).unwrap_or_default();
         format!("start {}: {error}{why}", spawn.program.display())
@@ -115,6 +118,7 @@ pub(super) fn start(
     if is_held {
         pause_at_exec(pid);
     }
+
     let ready = Some(File::from(ready));
     let child = Child {
         node: spawn.node,
@@ -235,6 +239,7 @@ fn set_up_child(
             // a process changes its credentials.
             namespaces.enter()?;
         }
+
         let mut parent = supervisor;
         if let Some(confinement) = &confinement {
             die_with_supervisor(supervisor)?;
@@ -245,6 +250,7 @@ fn set_up_child(
             workplace::enter(workplace)?;
         }
         die_with_supervisor(parent)?;
+
         // SAFETY: both numbers are plain integers; `ready` is open (the supervisor keeps it until
         // the spawn has returned) and nothing else in this process uses `READY_FD`.
         if unsafe { libc::dup2(ready, READY_FD) } < 0 {
@@ -258,6 +264,7 @@ fn set_up_child(
         }
         Ok(())
     };
+
     // SAFETY: the closure runs between fork and exec in the child of a single-threaded process, so
     // no lock is held that the closure could wait for.
     unsafe { command.pre_exec(prepare) };

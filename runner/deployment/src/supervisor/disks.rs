@@ -64,6 +64,7 @@ impl DiskProcess {
             // `prepare` enters this user namespace, and a process cannot enter it a second time.
             network.user = None;
         }
+
         let sync_destination = self.listeners.as_ref().map(AsRawFd::as_raw_fd).zip(disk);
         let prepare = move || {
             if let Some([user, mounts]) = namespaces.as_deref() {
@@ -73,10 +74,12 @@ impl DiskProcess {
                 // Joining a mount namespace moves the child to `/`. It stays there if it may not go back.
                 let _ = folder.and_then(std::env::set_current_dir);
             }
+
             let Some((socket, disk)) = &sync_destination else { return Ok(()) };
             let sync_listener = listener::install()?;
             listener::send_descriptor(*socket, disk.as_os_str().as_bytes(), sync_listener.as_fd())
         };
+
         move |command: &mut Command| {
             // SAFETY: the closure runs between fork and exec in the child of a single-threaded process, so it may allocate.
             unsafe { command.pre_exec(prepare) };
@@ -97,6 +100,7 @@ fn spawn(
     command.arg0(own_name()).arg("disk").arg(format!("--socket-fd={fd}"));
     command.stdin(listeners.map_or_else(Stdio::null, |socket| OwnedFd::from(socket).into()));
     command.stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+
     let id_maps = IdMaps::new();
     let prepare = move || {
         if let Some(user_namespace) = &user_namespace {
@@ -106,6 +110,7 @@ fn spawn(
         // Without root, the right to mount would end with the exec. If it cannot be kept, the first mount says so.
         let _ = keep_capabilities();
         die_with_supervisor(supervisor)?;
+
         // SAFETY: a plain system call on an open descriptor: the caller keeps it until the spawn
         // has returned.
         if unsafe { libc::fcntl(fd, libc::F_SETFD, 0) } < 0 {
@@ -113,6 +118,7 @@ fn spawn(
         }
         Ok(())
     };
+
     // SAFETY: the closure runs between fork and exec and only makes system calls.
     unsafe { command.pre_exec(prepare) };
     Ok(command.spawn()?.id().cast_signed())

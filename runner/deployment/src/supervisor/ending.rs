@@ -61,6 +61,7 @@ impl Child {
     pub(super) fn finish(&mut self, tree: &NodeTree) -> Option<ExitStatus> {
         let crash = self.members.as_ref().and_then(Members::crash);
         let first = crash.or(self.end.first_status)?;
+
         let readers = self.spared_readers(tree);
         if self.end.is_drain_over() && std::mem::take(&mut self.end.has_spared_readers) {
             tree.terminate_group(&BTreeSet::new());
@@ -74,19 +75,23 @@ impl Child {
                 return None;
             }
         }
+
         let has_left_processes = tree.signal_all(Signal::SIGKILL, &readers);
         if self.end.status.is_none() {
             let status = crash.unwrap_or_else(|| self.status_behind(first, has_left_processes));
             if has_left_processes && status.is_success() {
                 self.log.append(LEFT_PROCESSES.as_bytes());
             }
+
             let may_pass = self.end.asked.is_some() || status.is_among(&self.restart_codes);
             let is_lost = self.members.as_ref().is_some_and(|members| members.is_status_lost);
             if is_lost && may_pass && status.is_obedient() {
                 self.log.append(STATUS_LOST.as_bytes());
             }
+
             self.end.status = Some(status);
         }
+
         self.end.drain_began.get_or_insert_with(Instant::now);
         if readers.is_empty() && self.end.first_status.is_some() { self.end.status } else { None }
     }

@@ -95,6 +95,7 @@ impl Members {
         let mut mark = None;
         let processes = ProcessInfo::below(roots);
         self.jobs.retain(|pid, _| kill(*pid, None).is_ok() || self.watches.contains_key(pid));
+
         for process in &processes {
             let job = self.job_of(process, &processes);
             let earlier = self.jobs.insert(process.pid, job);
@@ -107,10 +108,12 @@ impl Members {
                 self.watches.extend(ExitWatch::open(process.pid).map(|watch| (process.pid, watch)));
             }
         }
+
         let lacks_server = self.with_job(Job::Server).is_empty();
         if std::mem::take(&mut self.has_server_failed) && lacks_server {
             self.release_readers();
         }
+
         let pause = if lacks_server {
             (self.began.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
         } else {
@@ -140,6 +143,7 @@ impl Members {
         let is_helper = matches!(parent, Some(Job::Server | Job::Helper))
             || known == Some(Job::Helper)
             || (is_orphan && known.is_none() && self.has_served);
+
         if writers.iter().any(|writer| job(writer.pid) == Some(Job::Server)) {
             Job::Reader
         } else if is_helper && known != Some(Job::Reader) {

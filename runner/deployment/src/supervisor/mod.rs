@@ -152,11 +152,13 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
     if !is_socket(fd) {
         return Err(refused());
     }
+
     // SAFETY: the descriptor is open (checked above) and was inherited for this purpose. Nothing
     // else in this process uses it, because the process has only just started.
     let socket = UnixStream::from(unsafe { OwnedFd::from_raw_fd(fd) });
     let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
     nix::fcntl::fcntl(&socket, flags).map_err(|_| refused())?;
+
     let disks = match args.disks_fd {
         None => None,
         Some(fd) if !is_socket(fd) => {
@@ -167,6 +169,7 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
         // used nowhere else.
         Some(fd) => Some(unsafe { OwnedFd::from_raw_fd(fd) }),
     };
+
     // An inherited socket would be open in every node and look like a connection between nodes. The call needs only
     // `/proc`, which `is_socket` has just read.
     let _ = faults::netns::descriptors::close_on_exec();
@@ -273,16 +276,19 @@ impl Supervisor {
         socket.set_write_timeout(Some(WRITE_LIMIT)).map_err(SupervisorError::Start)?;
         let reader_socket = socket.try_clone().map_err(SupervisorError::Start)?;
         let (disks, their_disks) = disks.unzip();
+
         let mut inherited = vec![("socket-fd", their_socket.as_raw_fd())];
         inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
         let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
         drop((their_socket, their_disks));
+
         let shared = Arc::new(Shared::default());
         let reader_state = Arc::clone(&shared);
         std::thread::Builder::new()
             .name("guardian".to_owned())
             .spawn(move || reader_state.listen(reader_socket))
             .map_err(SupervisorError::Start)?;
+
         let supervisor = Self {
             socket,
             writing: Mutex::new(0),
@@ -292,6 +298,7 @@ impl Supervisor {
             has_last_command: AtomicBool::new(false),
             shared,
         };
+
         let started = |state: &mut SupervisorState| state.started.then_some(Ok(()));
         supervisor.shared.wait("no message from the supervisor", START_LIMIT, started)?;
         if mounts != Some(Mounts::Deferred) {
@@ -507,6 +514,7 @@ impl Shared {
             Ok(notice) => notice,
             Err(error) => return Some(format!("it sent something other than a notice: {error}")),
         };
+
         if let Notice::Exited { node, pid, status } = notice {
             // Call the hook before the state changes. The exit is then recorded before `await_exit`
             // returns.
@@ -514,6 +522,7 @@ impl Shared {
                 hook(ProcessExit { node, pid, status });
             }
         }
+
         let mut state = self.state.lock();
         match notice {
             Notice::Started => state.started = true,
@@ -531,6 +540,7 @@ impl Shared {
             }
             Notice::Leaving { reason } => state.gone = Some(reason),
         }
+
         drop(state);
         self.changed.notify_all();
         None
@@ -578,6 +588,7 @@ fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
+
     let prepare = move || {
         nix::unistd::setsid()?;
         for fd in &fds {
@@ -589,6 +600,7 @@ fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::
         }
         Ok(())
     };
+
     // SAFETY: the closure runs between fork and exec and only makes async-signal-safe system calls.
     // It neither allocates memory nor takes a lock.
     unsafe { command.pre_exec(prepare) };

@@ -70,18 +70,22 @@ pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
         last_command: None,
         secrets: Vec::new(),
     };
+
     let ending = match supervisor.prepare() {
         Ok(signals) => supervisor.run(&signals),
         Err(ending) => ending,
     };
+
     let reason = ending.to_string();
     // Errors are ignored: if the harness is gone, nobody reads this message.
     let _ = supervisor.send(&Notice::Leaving { reason });
     let _ = supervisor.flush();
+
     supervisor.kill_all();
     let nothing_left = supervisor.reap_all();
     supervisor.children.clear();
     supervisor.remove_files();
+
     let last_command_succeeded = match supervisor.last_command {
         Some(args) => child::run_own(&args, LAST_COMMAND_LIMIT),
         None => true,
@@ -293,6 +297,7 @@ impl SupervisorProcess {
                 Notice::Done { id, pid: self.start_disks(is_private, user.as_deref())? }
             }
         };
+
         self.send(&notice)
     }
 

@@ -56,6 +56,7 @@ mod tests {
         let start = Instant::now();
         let at = |ms: u64| start + Duration::from_millis(ms);
         let mut stop_schedule = StopSchedule::start(CpuShare { run_ms: 20, stop_ms: 80 }, start);
+
         assert_eq!(stop_schedule.left_ms(at(1)), 19);
         assert_eq!(stop_schedule.next_signal(at(19)), None);
         assert_eq!(stop_schedule.next_signal(at(20)), Some(Signal::SIGSTOP));

@@ -12,6 +12,7 @@ fn a_process_does_not_inherit_the_exit_of_an_earlier_one_with_its_id() {
         assert_eq!(shared.handle_line(&message::line(&notice).unwrap()), None);
         shared.state.lock().exits.get(&pid).map(|exit| exit.status)
     };
+
     for (id, status) in [(1, ExitStatus::Code(3)), (2, ExitStatus::Code(4))] {
         assert_eq!(status_after(Notice::Spawned { id, pid }), None);
         assert_eq!(status_after(Notice::Exited { node: NodeId(1), pid, status }), Some(status));

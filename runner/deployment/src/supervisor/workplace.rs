@@ -51,11 +51,13 @@ fn reveal(needed: &[PathBuf], account: &Account) -> io::Result<()> {
     if paths.is_empty() {
         return Ok(());
     }
+
     paths.sort();
     paths.dedup();
     IdMaps::new().enter()?;
     // The folders are opened first, because the mounts below hide them.
     let folders = paths.iter().map(File::open).collect::<io::Result<Vec<File>>>()?;
+
     let old_umask = umask(Mode::from_bits_truncate(0o022));
     for (path, folder) in paths.iter().zip(folders) {
         if let Some(closed) = closed_ancestor(path, account) {

@@ -74,6 +74,7 @@ impl Uplinks {
             let why = "this kernel has no macvlan devices, by which containers are connected; try `sudo modprobe macvlan`";
             return Err(failed(why.to_owned()));
         }
+
         match packets::add_uplinks(uplinks.switch(), uplinks.devices()) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -87,6 +88,7 @@ impl Uplinks {
             }
             Err(error) => return Err(failed(format!("a veth device cannot be created ({error})"))),
         }
+
         Ok(Self(uplinks))
     }
 
@@ -121,6 +123,7 @@ impl Uplinks {
             };
             carried.push(packets::Container::new(host, addresses.clone()));
         }
+
         let base = base_plan(&Vec::from_iter(nodes.keys().copied()), settings);
         let network = self.0.start(subnets, &carried, base);
         let network = network.map_err(|error| DeployError::Namespaces(error.to_string()))?;
@@ -157,9 +160,11 @@ fn helper_arguments(program: &str, switch: &str, image: &str, maps: &str) -> Vec
     let libraries: BTreeSet<(&str, &str)> =
         folders_and_names.filter(|(_, name)| name.contains(".so")).collect();
     let folders: BTreeSet<&str> = libraries.iter().map(|(folder, _)| *folder).collect();
+
     // In the container, each folder of libraries is named after its position in the sorted set.
     let path_in_container =
         |folder: &str| format!("{LIBRARIES}/{}", folders.range(..folder).count());
+
     let mut command = Vec::new();
     if let Some((folder, loader)) = libraries.iter().find(|(_, name)| name.starts_with("ld-")) {
         let path = Vec::from_iter(folders.iter().map(|folder| path_in_container(folder))).join(":");
@@ -170,6 +175,7 @@ fn helper_arguments(program: &str, switch: &str, image: &str, maps: &str) -> Vec
         ];
     }
     command.extend([PROGRAM, "uplinks", NAMESPACE].map(str::to_owned));
+
     let options = "--network=host --userns=host --user=0 --cap-drop=ALL --cap-add=NET_ADMIN --cap-add=DAC_OVERRIDE \
         --security-opt=label=disable --read-only --no-healthcheck --workdir=/ --env=LD_PRELOAD=";
     let mut arguments: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
@@ -181,6 +187,7 @@ fn helper_arguments(program: &str, switch: &str, image: &str, maps: &str) -> Vec
         let from = from.replace('"', "\"\"");
         arguments.push(format!("--mount=type=bind,\"source={from}\",target={to},readonly"));
     }
+
     arguments.extend([format!("--entrypoint={}", command.remove(0)), image.to_owned()]);
     [arguments, command].concat()
 }

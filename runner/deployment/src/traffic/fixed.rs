@@ -82,12 +82,14 @@ impl FixedNetwork {
         let refused = |error: io::Error| DeployError::Shared(error.to_string());
         let finder = Arc::new(CallerFinder::start(node_processes).map_err(refused)?);
         let callers: Arc<dyn Callers> = finder.clone();
+
         let block = AddressBlock::reserve().map_err(refused)?;
         let hub = faults::Proxies::start_shared(nodes, &block, peer_ports, &callers).map_err(|error| {
             let why =
                 "another program that listens at all addresses of this machine may be in the way";
             DeployError::Shared(format!("{error}; {why}"))
         })?;
+
         let mut addresses = BTreeMap::new();
         for &node in nodes {
             let ports = settings.system.profile().nodes.ports(node);
@@ -96,6 +98,7 @@ impl FixedNetwork {
             };
             addresses.insert(node, fixed_addresses([listening, advertised], &ports));
         }
+
         let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
         let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;
         let proxies = Proxies::new(hub, nodes, settings)?;

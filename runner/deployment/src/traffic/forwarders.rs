@@ -249,6 +249,7 @@ mod tests {
         let mut inside = node.accept().unwrap().0;
         inside.set_nonblocking(false).unwrap();
         inside.set_read_timeout(Some(PATIENCE)).unwrap();
+
         let mut heard = [0; 5];
         caller.write_all(b"there").unwrap();
         inside.read_exact(&mut heard).unwrap();
@@ -256,13 +257,16 @@ mod tests {
         inside.write_all(b"again").unwrap();
         caller.read_exact(&mut heard).unwrap();
         assert_eq!(&heard, b"again");
+
         drop(inside);
         assert_eq!(caller.read(&mut heard).unwrap(), 0, "the node ended it");
+
         // The node no longer listens.
         drop(node);
         let mut caller = call(at);
         let end = caller.read(&mut heard);
         assert!(matches!(end, Ok(0)) || end.is_err_and(|e| e.kind() == ErrorKind::ConnectionReset));
+
         drop(forwarders);
         // A child that another test has just forked may hold a copy of the listener for a moment.
         let deadline = Instant::now() + PATIENCE;
@@ -280,20 +284,24 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });
+
         let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let new_socket = Arc::new(tokio::net::TcpSocket::new_v4);
         let target = ForwardTarget::on_loopback(node.local_addr().unwrap(), new_socket).unwrap();
         let at = target.listener.local_addr().unwrap();
         tokio::spawn(super::serve(target));
+
         // Dropping is not enough while a child that another test has just forked holds copies.
         let close = |stream: &TcpStream| stream.shutdown(Shutdown::Write).unwrap();
         let callers: Vec<TcpStream> = (0..MAX_CONNECTIONS + 6).map(|_| call(at)).collect();
         let mut inside = arrivals(&node).await;
         assert_eq!(inside.len(), MAX_CONNECTIONS);
+
         // Four callers close their connections, but the node never does, as if it were paused.
         callers[..4].iter().for_each(close);
         inside.extend(arrivals(&node).await);
         assert_eq!(inside.len(), MAX_CONNECTIONS + 4, "two of the six keep waiting");
+
         inside.iter().for_each(close);
         assert_eq!(arrivals(&node).await.len(), 2);
     }

@@ -95,11 +95,13 @@ impl PacketTraffic {
             started
                 .map_err(|error| failed(&format!("cannot write {}: {error}", path.display())))?;
         }
+
         let namespaces = network.namespaces();
         let profile = settings.system.profile();
         let hosts = [hosts, &[CLIENTS]].concat();
         let forwarders =
             open_ways(namespaces, &addresses, &hosts, profile).map_err(|error| failed(&error))?;
+
         let client_proxies = if profile.clients.is_program {
             None
         } else {
@@ -108,6 +110,7 @@ impl PacketTraffic {
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
             Some(Proxies::new(hub, &nodes, settings)?)
         };
+
         Ok(Self {
             client_proxies,
             forwarders,

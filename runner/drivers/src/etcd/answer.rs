@@ -274,6 +274,7 @@ mod tests {
                 assert_eq!(row(word), STATUS, "{word}");
             }
         }
+
         let row_of_every_word = |row: &Row| {
             let of = |word: &&str| of_status(&tonic::Status::unknown(*word)).row == *row;
             row.messages.iter().all(of)

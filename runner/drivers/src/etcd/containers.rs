@@ -113,7 +113,9 @@ mod tests {
         for (keys, is_member) in [
             ("image: a, command: [sh, -c, 'sleep 1 && exec /bin/etcd --name a']", true),
             ("image: 'docker.io/bitnami/etcd:3.5'", true),
+            // The image is that of etcd, but the program is its client.
             ("image: etcd, command: etcdctl put etcd 1", false),
+            // The name of the image only begins like that of etcd.
             ("image: etcd-browser, command: --host etcd", false),
         ] {
             assert_eq!(

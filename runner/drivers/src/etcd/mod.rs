@@ -141,6 +141,7 @@ impl System for Etcd {
             let name = if *node == spec.node { name.clone() } else { node.to_string() };
             format!("{name}={}", url(*at))
         });
+
         let mut args = Vec::new();
         let mut flag = |name: &str, value: String| args.push(format!("--{name}={value}"));
         flag("name", name.clone());
@@ -154,10 +155,12 @@ impl System for Etcd {
             "initial-cluster-state",
             if spec.incarnation == 0 { "new" } else { "existing" }.to_owned(),
         );
+
         if settings.replaceable {
             // etcd would refuse every change until all members have been connected for five seconds.
             flag("strict-reconfig-check", "false".to_owned());
         }
+
         flag("heartbeat-interval", settings.heartbeat.as_millis().to_string());
         flag("election-timeout", settings.election.as_millis().to_string());
         if let Some(pre_vote) = settings.pre_vote {
@@ -166,8 +169,10 @@ impl System for Etcd {
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-count", entries.to_string());
         }
+
         flag("logger", "zap".to_owned());
         flag("log-outputs", "stderr".to_owned());
+
         // The user's arguments come last, so that they override the flags above.
         args.extend(self.arguments.iter().cloned());
         NodeCommand { program: spec.program_or(self.path()), args, env: Vec::new() }
@@ -231,6 +236,7 @@ fn profile(program: &Path) -> Profile {
     // This leaves time for a few failed elections, and for members to reconnect. Members retry every 100 ms at
     // first, and then back off.
     faults.recovery = Recovery::claimed(Duration::from_secs(30), 30);
+
     Profile {
         nodes: NodeProfile {
             addressing: Addressing::OneAddress {
@@ -343,6 +349,7 @@ mod tests {
         };
         let arguments = vec!["--auto-compaction-retention=1".to_owned()];
         let system = Etcd::new(Some(PathBuf::from("/opt/etcd")), arguments);
+
         let command = system.command(&spec(2, settings));
         assert_eq!(command.program, Path::new("/opt/etcd"));
         assert_eq!(
@@ -419,9 +426,11 @@ mod tests {
         };
         assert_eq!(check(100, 500), Ok(()));
         assert_eq!(check(100, 50_000), Ok(()));
+
         let said = check(100, 499).unwrap_err();
         assert!(said.contains("at least 5 heartbeats in an election timeout"), "{said}");
         assert!(check(100, 50_001).unwrap_err().contains("at most 50s"));
+
         let odd =
             Timing { heartbeat: Duration::from_micros(7500), ..ON_PATH.profile().nodes.timing };
         assert!(check_timing(odd).is_err() && check_timing(ON_PATH.profile().nodes.timing).is_ok());
@@ -438,6 +447,7 @@ mod tests {
                 fault.name()
             );
         }
+
         assert!(faults::registry::by_name("disk-full").is_some());
         assert_eq!(ON_PATH.fault_budget(3).damaged, 0);
     }

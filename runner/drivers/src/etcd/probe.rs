@@ -229,6 +229,7 @@ mod tests {
                 member(8, "http://127.130.4.2:2380"),
             ],
         };
+
         let wanted = BTreeMap::from([(u64::MAX, NodeId(1)), (5, NodeId(300)), (8, NodeId(2))]);
         assert_eq!(nodes(&list, None), wanted);
         let hosts = Arc::new([("10.78.0.3".to_owned(), NodeId(4))].into());
@@ -244,11 +245,14 @@ mod tests {
             raft_term: 3,
             raft_applied_index: 8,
         };
+
         let seen = view(&status, Some(NodeId(2))).unwrap();
         assert_eq!((seen.role, seen.leader, seen.term), (Role::Leader, Some(NodeId(2)), 3));
         assert_eq!((seen.commit, seen.applied), (9, 8));
+
         status.leader = 0;
         assert_eq!(view(&status, None).unwrap().role, Role::Follower);
+
         status.header = None;
         assert!(view(&status, None).is_err());
     }

@@ -115,11 +115,13 @@ mod tests {
             assert_eq!(failure.exit, records::values::exit::Exit::Usage);
             (failure.message, failure.hints.join(" "))
         };
+
         let (message, hints) = said("no-such-program-of-ours");
         assert_eq!(message, "there is no `no-such-program-of-ours` on the path");
         assert!(hints.contains("apt-get install etcd-server"), "{hints}");
         assert_eq!(said("/nowhere/etcd").0, "there is no `/nowhere/etcd`");
         assert!(said("/etc/passwd").0.starts_with("`/etc/passwd` cannot be run: "));
+
         let folder = tempfile::tempdir().unwrap();
         for (lines, wanted) in [("", "said nothing"), ("echo etcd 3.4", "said `etcd 3.4`")] {
             let path = program(&folder, lines).display().to_string();

@@ -153,6 +153,7 @@ async fn receive(response: ResponseFuture) -> Result<Bytes, Status> {
             return Err(Status::out_of_range("the answer is too large"));
         }
     }
+
     // An answer without a message may have its status in the headers.
     let trailers = stream.trailers().await.map_err(broken)?.unwrap_or(head.headers);
     match Status::from_header_map(&trailers) {
@@ -163,6 +164,7 @@ async fn receive(response: ResponseFuture) -> Result<Bytes, Status> {
             return Err(Status::unknown(why));
         }
     }
+
     let body = Bytes::from(body);
     match body.split_first_chunk::<5>() {
         Some((&[UNCOMPRESSED, ref length @ ..], message))

@@ -29,11 +29,17 @@ async fn only_one_whole_message_with_a_status_succeeds_and_a_closed_connection_i
     for (body, status, expected) in [
         (SEVEN, Some("0"), Ok(7)),
         (SEVEN, Some("5"), Err(Code::NotFound)),
+        // The status is missing.
         (SEVEN, None, Err(Code::Unknown)),
+        // The message is shorter than its prefix says.
         (&SEVEN[..5], Some("0"), Err(Code::Internal)),
+        // There is no message.
         (&[], Some("0"), Err(Code::Internal)),
+        // Bytes follow the message.
         (&[0, 0, 0, 0, 2, 8, 7, 8, 9], Some("0"), Err(Code::Internal)),
+        // The message is compressed.
         (&[1, 0, 0, 0, 2, 8, 7], Some("0"), Err(Code::Internal)),
+        // An empty message is the default value.
         (&[0; 5], Some("0"), Ok(0)),
     ] {
         let call = connection.call::<u32>("/test.Numbers/Get", tonic::Request::new(()));
@@ -70,6 +76,7 @@ async fn only_a_stream_that_is_refused_before_its_answer_has_certainly_failed() 
                     }
                 }
             }
+
             responder.send_reset(reason);
             server.accept().await;
             drop(answer);

@@ -159,6 +159,7 @@ mod tests {
             (21, Definite),
             (22, Definite),
             (30, Definite),
+            // An unknown code promises nothing.
             (2, Indefinite),
             (40, Indefinite),
             (1000, Indefinite),
@@ -166,6 +167,7 @@ mod tests {
         ] {
             assert_eq!(error(&write(), number).map_err(|(class, _)| class), Err(class), "{number}");
         }
+
         let nothing = of_body(&write(), &json!({"type": "error", "in_reply_to": 1}));
         assert_eq!(nothing.expect_err("an error").class, Indefinite);
     }
@@ -186,10 +188,13 @@ mod tests {
         assert_eq!(of_body(&read(), &value(json!(null))), Ok(KvAnswer::Value(None)));
         assert_eq!(of_body(&write(), &ok("write_ok")), Ok(KvAnswer::Done));
         assert_eq!(of_body(&cas(), &ok("cas_ok")), Ok(KvAnswer::Swapped));
+
         for (operation, body) in [
+            // The value is no integer, or is missing.
             (read(), value(json!("7"))),
             (read(), value(json!(7.5))),
             (read(), ok("read_ok")),
+            // The answer belongs to another kind of request.
             (read(), ok("write_ok")),
             (write(), value(json!(3))),
             (write(), ok("cas_ok")),

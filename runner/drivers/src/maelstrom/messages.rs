@@ -17,6 +17,7 @@ pub(super) fn describe(line: &[u8]) -> Content {
     let Some(body) = parsed["body"].as_object() else {
         return describe_as_text(line);
     };
+
     let kind = body.get("type").and_then(Value::as_str).unwrap_or("message");
     let kind_contains_any =
         |parts: &[&str]| parts.iter().any(|part| kind.to_lowercase().contains(part));
@@ -28,6 +29,7 @@ pub(super) fn describe(line: &[u8]) -> Content {
     } else {
         Weight::Ordinary
     };
+
     let mut values = Vec::new();
     collect_values(&parsed["body"], &mut values);
     Content {
@@ -105,6 +107,7 @@ mod tests {
             ("copy", "term 3, write {cas, from 5, key 7, to [69]}")
         );
         assert_eq!((content.values, content.asks), (vec!["69".to_owned()], Some(4)));
+
         let weight = |body: &str| describe(format!(r#"{{"body":{body}}}"#).as_bytes()).weight;
         assert_eq!(weight(r#"{"type":"append_entries","entries":[]}"#), Weight::Routine);
         assert_eq!(weight(r#"{"type":"RequestVote"}"#), Weight::Notable);

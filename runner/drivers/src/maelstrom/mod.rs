@@ -83,12 +83,14 @@ impl System for Maelstrom {
         flag("token", spec.settings.token.clone());
         flag("data", spec.data.display().to_string());
         flag("ready-fd", READY_FD.to_string());
+
         // The default is never used, because `check_prerequisites` refuses a system without a
         // program.
         let program = self.program.as_deref().map(absolute).unwrap_or_default();
         flag("bin", program.display().to_string());
         args.push("--".to_owned());
         args.extend(self.arguments.iter().cloned());
+
         NodeCommand {
             program: PathBuf::from(OWN_PROGRAM),
             args,
@@ -127,12 +129,14 @@ fn profile() -> Profile {
     let about = "an unmodified Maelstrom node (`--bin PATH`, its arguments after `--`); killed nodes lose their state, so `kill` runs only if named";
     let no_kills =
         "most Maelstrom nodes keep their state in memory and do not claim to survive a kill";
+
     let mut faults = FaultProfile::default();
     faults.capabilities = vec![Capability::Cut, Capability::Pause, Capability::Kill];
     faults.only_by_name = vec![(Capability::Kill, no_kills)];
     faults.loses_messages = true;
     // Maelstrom's protocol sets no recovery limit.
     faults.recovery = Recovery::unclaimed(RECOVERY_LIMIT);
+
     Profile {
         version_note: Some("not reported by its nodes"),
         nodes: NodeProfile {

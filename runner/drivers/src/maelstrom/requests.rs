@@ -168,7 +168,9 @@ mod tests {
             ("k0", Some(0)),
             ("k12", Some(12)),
             ("recovery-n3", Some(RECOVERY_KEYS + 3)),
+            // This number belongs to the recovery keys.
             ("k1000000000", None),
+            // Another spelling would share the number of `k1`.
             ("k01", None),
             ("k+1", None),
             ("12", None),
@@ -191,6 +193,7 @@ mod tests {
                 KvOperation::Cas { key: key(), from: 3, to: 4 },
                 Some(json!({"type": "cas", "key": 2, "from": 3, "to": 4})),
             ),
+            // `lin-kv` has no delete.
             (KvOperation::Delete { key: key() }, None),
         ] {
             assert_eq!(register_request(&operation), body);

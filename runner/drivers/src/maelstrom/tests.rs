@@ -69,6 +69,7 @@ fn a_bridge_understands_its_command_line() {
         },
         ..systems::samples::spec(2)
     });
+
     let words = std::iter::once("harness".to_owned()).chain(command.args);
     let Command::Maelstrom(args) = Command::try_parse_from(words).expect("its own flags");
     assert_eq!((args.id, args.nodes, args.ready_fd), (NodeId(2), 3, Some(READY_FD)));

@@ -169,6 +169,7 @@ mod tests {
             services("{a: {depends_on: {b: {}}, command: -p 5433}, b: {command: -c port=5433}}");
         let found = adapt(&mut nodes, &Selection::default()).unwrap();
         assert_eq!((&*nodes[0].name, found.port, &*found.data["b"]), ("b", 5433, "/d"));
+
         let mut apart = services("{orders: {image: a}, users: {image: a}}");
         assert!(apart.iter().all(|service| RECOGNIZER.knows(service)));
         let refusal = adapt(&mut apart, &Selection::default()).err().unwrap();

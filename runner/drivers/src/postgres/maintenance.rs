@@ -35,15 +35,18 @@ pub(super) async fn perform(
         }
         return sql.query(CHECKPOINT).await.map(|_| "wrote a checkpoint".to_owned());
     }
+
     // An advisory lock lets one maintenance session run at a time. It is polled, because a statement that waits for a
     // lock holds a snapshot, and a concurrent reindex would deadlock with it.
     while sql.query("select pg_try_advisory_lock(0)").await? != ["t"] {
         tokio::time::sleep(TURN_PAUSE).await;
     }
+
     // In a conflict with a client, the client gives way.
     sql.query("set lock_timeout = '5s'; set deadlock_timeout = '5s'").await?;
     sql.query(&format!("set vacuum_freeze_min_age = {}", random.extreme(OLDEST_FREEZE))).await?;
     drop_invalid_indexes(&mut sql).await?;
+
     let statement = draw_statement(class, &mut random);
     for table in table_names().split(", ") {
         let index = format!("{}_pkey", table.rsplit('.').next().unwrap_or(table));

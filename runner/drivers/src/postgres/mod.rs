@@ -226,6 +226,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
             "the same, but a replica replaces an unreachable primary, which loses commits",
         ),
     };
+
     let mut faults = FaultProfile::default();
     faults.not_survived =
         vec![("disk-full".to_owned(), "PostgreSQL shuts down when its log finds no space")];
@@ -236,6 +237,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
     if !has_failover {
         faults.capabilities.push(Capability::Disk);
     }
+
     Profile {
         nodes: NodeProfile {
             default_count: Some(if has_failover { 3 } else { 1 }),
@@ -267,6 +269,7 @@ mod tests {
     fn each_level_is_judged_by_what_the_manual_promises() {
         let append = workloads::by_name("append").unwrap();
         for (isolation, promises) in [
+            // The promises are those with one node, and with a replica.
             (Isolation::ReadCommitted, ["read-committed", "read-committed"]),
             (Isolation::RepeatableRead, ["snapshot-isolation", "read-atomic"]),
             (Isolation::Serializable, ["serializable", "read-atomic"]),

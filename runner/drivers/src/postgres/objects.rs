@@ -200,16 +200,19 @@ async fn describe(sql: &mut Connection, object: &str) -> Result<Value, SqlError>
     {
         return Ok(Value::Null);
     }
+
     let mut state = json!({ "rows": sql.select(&summary(object, &table)).await?.concat() });
     for (part, query) in DEFINITION {
         state[part] =
             sql.select(&format!("select {query} = '{table}'::regclass order by 1")).await?.into();
     }
+
     let indexes = state["indexes"].to_string();
     for (index, condition) in CONDITIONS {
         if !indexes.contains(&format!("{object}_{index} ")) {
             continue;
         }
+
         let query = summary("id", &format!("{table} where {condition}"));
         for scan in SCANS {
             let settings =
@@ -218,6 +221,7 @@ async fn describe(sql: &mut Connection, object: &str) -> Result<Value, SqlError>
                 sql.select(&(settings.concat() + &query)).await?.concat().into();
         }
     }
+
     Ok(state)
 }
 

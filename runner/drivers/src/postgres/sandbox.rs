@@ -76,6 +76,7 @@ impl Sandbox {
         let kept = ["PATH", "LD_LIBRARY_PATH", PASSWORD_VARIABLE].into_iter();
         let kept = kept.filter_map(|name| Some((name, std::env::var_os(name)?)));
         command.env_clear().envs(kept).current_dir("/");
+
         let id_maps = IdMaps::new();
         let prepare = move || {
             if is_private {
@@ -91,6 +92,7 @@ impl Sandbox {
             // Changing the user resets the parent-death signal, so set the signal last.
             Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)
         };
+
         // SAFETY: the closure runs between fork and exec and only makes system calls. Its strings are allocated
         // beforehand.
         unsafe { command.pre_exec(prepare) };

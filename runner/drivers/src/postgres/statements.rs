@@ -135,6 +135,7 @@ impl Transaction {
                 // The sum stands in for a random draw: it selects the path of reads and the pause.
                 let choice: u64 =
                     steps.iter().map(|(_, key, value)| key + value.unwrap_or(0)).sum();
+
                 let mut results = Vec::new();
                 for (f, key, value) in steps {
                     let result = match value {
@@ -228,6 +229,7 @@ async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, S
     let row_or_upper_bound = |step: &Value| step[1].as_u64().or(step[1][1].as_u64());
     let choice: u64 = steps.iter().filter_map(row_or_upper_bound).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
+
     for step in &mut steps {
         let action = &step[0];
         let argument = &step[1];
@@ -250,6 +252,7 @@ async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, S
         }
         tokio::time::sleep(Duration::from_millis(choice % PAUSE_LIMIT_MS)).await;
     }
+
     Ok(steps.into())
 }
 

@@ -59,10 +59,12 @@ pub(super) fn explain(node: NodeId, error: &SqlError, login_advice: &str) -> Set
     const INSUFFICIENT_PRIVILEGE: &str = "42501";
     const DEPENDENT_OBJECTS_EXIST: &str = "2BP01";
     const INVALID_AUTHORIZATION_CLASS: &str = "28";
+
     let why = format!("{node}: {error}");
     let SqlError::Server { state, message } = error else {
         return SetUpError { why, is_final: false };
     };
+
     // PgBouncer has one SQLSTATE for all its errors, so their texts decide.
     let advice = match state.as_str() {
         INSUFFICIENT_PRIVILEGE => {

@@ -68,6 +68,7 @@ impl Administrator for ReferenceAdministrator {
                     change_request::Change::Voters(Voters { ids })
                 }
             };
+
             let deadline_ms = milliseconds(limit);
             let request = ChangeRequest { deadline_ms, change: Some(change) };
             outcome(call(limit, client(address, limit).change(request)).await?.error)

@@ -246,6 +246,7 @@ mod tests {
                 assert_eq!(trouble.leader, 3);
             }
         }
+
         let unheard_of = proto::Error { code: 99, reason: 99, ..Default::default() };
         assert_eq!(of_error(unheard_of).row, PROTOCOL);
     }
@@ -269,8 +270,10 @@ mod tests {
         };
         let swapped = |swapped| Outcome::Cas(proto::CasResult { swapped });
         let done = || Outcome::Done(proto::Done {});
+
         for (operation, outcome, wanted) in [
             (&read, Some(value(b"-7")), Some(KvAnswer::Value(Some(-7)))),
+            // `None` stands for a protocol error.
             (&read, Some(value(b"seven")), None),
             (&read, Some(done()), None),
             (&read, None, None),

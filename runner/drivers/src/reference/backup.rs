@@ -78,10 +78,11 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
         None => lagging_node(trial).await,
     };
     let mut source = Source::new(trial.nodes.clone());
-    // Moves `first` to the front.
+    // `false` sorts before `true`, so `first` moves to the front and the others keep their order.
     source.nodes.sort_by_key(|node| Some(*node) != first);
     source.timeout = SOURCE_LIMIT;
     source.follow = trial.mode != BackupMode::Copy;
+
     let mut from = (trial.now)();
     let mut chosen = None;
     let following = Notify::new();
@@ -90,6 +91,7 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
             following.notify_one();
         }
     };
+
     let mut random = Random::new(from.0, 0);
     // A backup that follows the cluster stops when this future ends.
     let stop = async {
@@ -103,6 +105,7 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
         from = (trial.now)();
     };
     let summary = backup::take(&source, file, stop, progress).await?;
+
     // The chosen revision is restored unless the archive begins after it. If the archive ends before it, the restore
     // is refused, which is a violation: the archive must hold that revision.
     let (from, until, revision) = match chosen {
@@ -214,8 +217,10 @@ async fn restore_and_read(
     let Some((id, data)) = restored.directories.first_key_value() else {
         return Err(RestoreFailure::Refused("the restore made no data directory".to_owned()));
     };
+
     let mut node = RestoredNode::start(*id, data, folder.0.join("log"))?;
     let address = node.address().await?;
+
     let mut keys = BTreeMap::new();
     let mut range = proto::Range::default();
     range.set_consistency(Consistency::Linearizable);
@@ -225,6 +230,7 @@ async fn restore_and_read(
             sleep(READ_PAUSE).await;
             continue;
         };
+
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         keys.extend(page.entries.iter().map(|entry| (text(&entry.key), text(&entry.value))));
         match page.entries.last() {
@@ -316,12 +322,16 @@ mod tests {
     #[test]
     fn a_node_is_accused_only_if_it_gave_a_reason_of_its_own() {
         for (code, log, is_accused) in [
+            // The node names an error, or panics.
             (Some(255), "starting\nerror: the snapshot is damaged\n", true),
             (Some(101), "panicked at kv/mod.rs\n", true),
+            // The log has no complete line with a reason.
             (Some(255), "", false),
             (Some(255), "starting\nerror: the log", false),
+            // The machine has run out of space or of threads.
             (Some(255), "no space (os error 28)\nhint: check the disk\n", false),
             (Some(101), "failed to spawn thread: Os { code: 11 }\nnote: backtrace\n", false),
+            // The node was stopped or killed from outside.
             (Some(0), "stopping on SIGTERM\n", false),
             (None, "starting\n", false),
         ] {

@@ -20,18 +20,21 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
             "the services must run `harness node` with the `--id`s 1, 2, 3 and so on".to_owned()
         );
     }
+
     let port =
         |node: &ServiceConfig| node.option("--listen-client")?.rsplit(':').next()?.parse().ok();
     let ports: BTreeSet<Option<u16>> = nodes.iter().map(port).collect();
     let [Some(port @ 1..)] = Vec::from_iter(ports)[..] else {
         return Err("all nodes must have the same port in `--listen-client`".to_owned());
     };
+
     let time = |flag| duration::parse(&nodes[0].option(flag)?).ok();
     let usual = Reference.profile().nodes.timing;
     let timing = Timing {
         heartbeat: time("--heartbeat").unwrap_or(usual.heartbeat),
         election: time("--election").unwrap_or(usual.election),
     };
+
     let folder =
         |node: &ServiceConfig| node.option("--data").filter(|folder| folder.starts_with('/'));
     let data = nodes.iter().filter_map(|node| Some((node.name.clone(), folder(node)?))).collect();

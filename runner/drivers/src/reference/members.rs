@@ -136,6 +136,7 @@ pub async fn request(
             };
         }
     };
+
     let request = ChangeRequest { deadline_ms, change: Some(change) };
     outcome(call(limit, client.change(request)).await.map_err(CallError::Unknown)?.error)
 }
@@ -258,10 +259,12 @@ mod tests {
         for code in [ErrorCode::NotLeader, ErrorCode::DefinitelyNotApplied] {
             assert_eq!(error(code), Err(CallError::Definite(String::new())));
         }
+
         let code = ErrorCode::DefinitelyNotApplied.into();
         let reason = Reason::ChangePending.into();
         let refused = outcome(Some(proto::Error { code, reason, ..proto::Error::default() }));
         assert_eq!(refused, Err(CallError::Refused(String::new())));
+
         for code in [ErrorCode::UnknownOutcome, ErrorCode::Unspecified] {
             assert_eq!(error(code), Err(CallError::Unknown(String::new())));
         }

@@ -51,6 +51,7 @@ fn notable(kind: &str, text: String) -> Content {
 fn describe_body(body: Body) -> Content {
     let routine = |kind, text| Content { weight: Weight::Routine, ..notable(kind, text) };
     let answer = |is_granted| if is_granted { "granted" } else { "refused" };
+
     match body {
         Body::PreVote(ask) => notable(
             "pre-vote request",
@@ -120,11 +121,13 @@ fn describe_entry(entry: &Entry, values: &mut Vec<String>) -> String {
     }
     let Some(command) = &entry.command else { return "no-op".to_owned() };
     let Some(command) = Command::decode(command) else { return "command".to_owned() };
+
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut record_written = |bytes: &[u8]| {
         values.extend(numbers(&text(bytes)).map(str::to_owned));
         text(bytes)
     };
+
     match command.action {
         Action::Write { key, value } | Action::WriteWithLease { key, value, .. } => {
             format!("write {} {}", text(&key), record_written(&value))
@@ -182,8 +185,10 @@ mod tests {
         };
         let base = Some(Position { term: 2, index: 11 });
         let append = described(3, Body::Append(Append { base, entries: vec![entry], commit: 10 }));
+
         assert_eq!(append.text, "(term 3) after 11@2, commit 10: 12@3 write k7 69");
         assert_eq!(append.values, ["69"]);
+
         let answers =
             |term| described(term, Body::AppendAccepted(AppendAccepted { matched: 12 })).answers;
         assert!(append.asks == answers(3) && append.asks != answers(4));

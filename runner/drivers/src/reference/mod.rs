@@ -102,6 +102,7 @@ impl System for Reference {
         let settings = &spec.settings;
         let mut args = vec!["node".to_owned()];
         let mut flag = |name: &str, value: String| args.push(format!("--{name}={value}"));
+
         // A node that is replaced joins as a new member. Its `life`, or incarnation, counts the replacements.
         let joins_later = spec.incarnation > 0;
         let member_id = |node, life| administrator::encode_id(Member { node, life }).to_string();
@@ -119,11 +120,13 @@ impl System for Reference {
                 }
             }
         }
+
         let own_ip =
             if spec.host.is_some() { netns::address(spec.node) } else { Ipv4Addr::LOCALHOST };
         flag("listen-peer", format!("{own_ip}:0"));
         flag("listen-client", format!("{own_ip}:0"));
         flag("ready-fd", READY_FD.to_string());
+
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
@@ -135,6 +138,7 @@ impl System for Reference {
         if settings.snapshot_seed.is_some() {
             flag("snapshot-tail", SHORT_TAILS[usize::from(spec.node.0 % 2)].to_string());
         }
+
         if let Some(ppm) = settings.lease_drift_ppm {
             flag("lease-drift", ppm.to_string());
         }
@@ -151,6 +155,7 @@ impl System for Reference {
         if joins_later {
             args.push("--join".to_owned());
         }
+
         NodeCommand {
             program: spec.program_or(OWN_PROGRAM.as_ref()),
             args,
@@ -187,12 +192,14 @@ fn profile() -> Profile {
     let about = "the Raft key-value cluster of this workspace, one `harness node` process a node";
     let heartbeat = Duration::from_millis(15);
     let election = Duration::from_millis(45);
+
     let mut faults = FaultProfile::default();
     faults.capabilities =
         vec![Cut, Kill, Pause, Membership, Transfer, Snapshot, Disk, Clock, Message];
     // This leaves time for a slow machine, a long log and a few failed elections.
     faults.recovery = Recovery::claimed(Duration::from_secs(30), 100);
     faults.try_backup = Some(backup::try_backup);
+
     Profile {
         recognizer: Some(containers::RECOGNIZER),
         scaling: Some(Scaling {

@@ -107,6 +107,7 @@ fn raft_state(response: &StatusResponse) -> Option<RaftState> {
     let has_applied_configuration = response.applied >= response.configured;
     let is_voter =
         response.voters.contains(&response.id) || response.outgoing.contains(&response.id);
+
     Some(RaftState {
         member: decode_id(response.id)?,
         term: response.term,
@@ -137,6 +138,7 @@ fn of_response(response: &StatusResponse) -> Result<NodeStatus, String> {
         proto::Role::PreCandidate | proto::Role::Candidate => Role::Candidate,
         proto::Role::Unspecified => return Err("a status without a role".to_owned()),
     };
+
     Ok(NodeStatus {
         role,
         term: response.term,

@@ -64,6 +64,7 @@ mod tests {
         let writes = OpenWrites::default();
         writes.close(&writes.begin(Some("k"), &json!(1)));
         drop(writes.begin(Some("k"), &json!(2)));
+
         assert!(!writes.begin(Some("k"), &json!(1)).may_be_redundant(None));
         assert!(writes.begin(Some("k"), &json!(2)).may_be_redundant(None));
     }

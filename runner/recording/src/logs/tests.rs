@@ -40,7 +40,9 @@ fn a_line_has_the_time_of_its_first_byte() {
         index.poll(&|| Nanos(time), false);
     }
     append(&log, "late");
+    // Each line is shown as its time, the start of its text and its length.
     assert_eq!(lines(&log), ["2 a 1", "2 bb 2", "5 01234567 10", "5 c 1", "- late 4"]);
+
     let whole = fs::read(log.index()).unwrap();
     fs::write(log.index(), &whole[..whole.len() - 3]).unwrap();
     assert_eq!(lines(&log)[1..3], ["2 bb 2", "- 01234567 10"], "a torn stamp is dropped");
@@ -64,6 +66,7 @@ fn a_flood_gets_fewer_stamps() {
         index.poll(&|| Nanos(time), false);
     }
     index.poll(&|| Nanos(NANOS_PER_STAMP + 2), true);
+
     assert_eq!(fs::read_to_string(log.index()).unwrap().lines().count() as u64, INITIAL_STAMPS + 3);
     let lines = lines(&log);
     assert_eq!(lines[INITIAL_STAMPS as usize], "10000000 x 1");
@@ -98,6 +101,7 @@ fn a_file_is_followed_from_before_its_creation_with_and_without_inotify() {
         let mut watch = FileWatch::with(inotify, Duration::from_millis(1));
         watch.quiet_limit = 2 * PATIENCE;
         let path = log.path.clone();
+
         let (sender, texts) = std::sync::mpsc::channel();
         let follow = move |mut watch: FileWatch| {
             let mut last = None;
@@ -110,6 +114,7 @@ fn a_file_is_followed_from_before_its_creation_with_and_without_inotify() {
         };
         let _thread = watch.spawn("test", follow).unwrap();
         let await_text = |text: &str| while texts.recv_timeout(PATIENCE).unwrap() != text {};
+
         for _ in 0..3 {
             await_text("");
             fs::create_dir_all(folder.path().join("a/b")).unwrap();

@@ -133,11 +133,13 @@ impl FileWatch {
             // An interrupted wait only causes one more look.
             let _ = ppoll(&mut [events], Some(limit.into()), None);
         }
+
         // Keep the pause between two looks, unless the thread is stopped meanwhile.
         stopped.wait_while_until(&mut is_stopped.lock(), |is_stopped| !*is_stopped, self.next_look);
         if *is_stopped.lock() {
             return false;
         }
+
         let now = Instant::now();
         self.next_look = now + self.pause;
         let may_have_other_files = inotify.as_ref().is_some_and(Inotify::take_events);
@@ -145,6 +147,7 @@ impl FileWatch {
             let search_interval = self.add(&search());
             self.next_search = now + search_interval;
         }
+
         true
     }
 

@@ -179,6 +179,7 @@ impl Recorder {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         let properties =
             workloads::by_name(&header.workload).map_or(Properties::DEFAULT, Workload::properties);
+
         Ok(Self {
             clock,
             secrets: Secrets::known(),
@@ -299,6 +300,7 @@ impl Recorder {
         // An argument may repeat an earlier answer, such as the id of a lease.
         let mut value = invocation.value.clone();
         self.secrets.mask_answer(&mut value);
+
         let mut state = self.lock();
         if state.retired.contains(&process) {
             return Err(RecordError::Protocol {
@@ -309,6 +311,7 @@ impl Recorder {
         if !state.open.insert(process) {
             return Err(RecordError::Protocol { process, broke: "already has a call open" });
         }
+
         // `record` fills in the index and the time.
         let invoked = state.record(
             &self.clock,
@@ -324,6 +327,7 @@ impl Recorder {
                 error: None,
             },
         )?;
+
         self.recovery.step(invoked, Input::Invoked);
         let f = invocation.f;
         let key = invocation.key.clone();
@@ -343,6 +347,7 @@ impl Recorder {
     ) -> Result<Completed, RecordError> {
         let ended = self.now();
         self.recovery.step(ended, Input::Completed(operation.attempt(completion, node, ended)));
+
         let (kind, mut value, mut error) = match completion {
             Completion::Ok(value) => (Kind::Ok, value.clone(), None),
             Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
@@ -352,11 +357,13 @@ impl Recorder {
             Some(error) => self.secrets.mask_error(error),
             None => self.secrets.mask_answer(&mut value),
         }
+
         let mut state = self.lock();
         if !state.open.remove(&operation.process) {
             let broke = "completed a call that is not open";
             return Err(RecordError::Protocol { process: operation.process, broke });
         }
+
         state.has_wrong_answer |=
             error.as_deref().is_some_and(|error| workloads::wrong_answer(error).is_some());
         // A mismatch is an answer like any other, and says nothing about who accepts writes.
@@ -365,10 +372,12 @@ impl Recorder {
             state.service.add(node, is_write, kind, operation.invoked);
         }
         state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
+
         let retired = kind == Kind::Info;
         if retired {
             state.retired.insert(operation.process);
         }
+
         // `record` fills in the index and the time.
         let time = state.record(
             &self.clock,
@@ -384,6 +393,7 @@ impl Recorder {
                 error,
             },
         )?;
+
         let latency = Nanos(time.0 - operation.invoked.0);
         state.live_counts.completed(operation.f, kind, latency);
         Ok(Completed { latency, retired })

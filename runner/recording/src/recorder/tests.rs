@@ -35,6 +35,7 @@ fn an_invocation_is_on_file_when_invoke_returns() {
     assert_eq!(seen[0]["type"], "invoke");
     assert_eq!(seen[0]["value"], 7);
     assert_eq!(seen[0]["node"], "n2");
+
     let done = recorder.complete(call, &Completion::Ok(json!(7)), Some(NodeId(3))).unwrap();
     assert!(!done.retired && done.latency > Nanos(0));
     let seen = lines(&mut file);
@@ -50,6 +51,7 @@ fn a_process_has_one_open_call_and_is_retired_by_info() {
     let call = recorder.invoke(process, &write(1), None).unwrap();
     let second = recorder.invoke(process, &write(2), None);
     assert!(matches!(second, Err(RecordError::Protocol { .. })));
+
     let info = Completion::Info { error: "timeout".to_owned() };
     assert!(recorder.complete(call, &info, None).unwrap().retired);
     assert!(matches!(recorder.invoke(process, &write(3), None), Err(RecordError::Protocol { .. })));
@@ -73,12 +75,14 @@ fn times_are_strictly_increasing_over_all_threads() {
         }
         scope.spawn(|| recorder.nemesis("partition", json!({"id": 1, "phase": "start"})).unwrap());
     });
+
     let seen = lines(&mut file);
     assert_eq!(seen.len(), 1601);
     for (place, pair) in seen.windows(2).enumerate() {
         assert!(pair[0]["time"].as_u64() < pair[1]["time"].as_u64(), "{pair:?}");
         assert_eq!(pair[0]["index"], json!(place));
     }
+
     assert_eq!(recorder.events_from(1600).len(), 1);
     assert!(recorder.events_from(9999).is_empty());
 }
@@ -90,6 +94,7 @@ fn events_stay_in_memory_only_where_they_are_wanted() {
         let call = recorder.invoke(recorder.new_process(), &write(value), None).unwrap();
         recorder.complete(call, &Completion::Ok(json!(value)), None).unwrap();
     }
+
     assert_eq!((recorder.len(), recorder.keys()), (6, 1));
     assert!(recorder.events_from(0).is_empty());
     assert!(recorder.lock().events.is_none());

@@ -116,6 +116,7 @@ impl StallMonitor {
         let p99 = lateness.quantile(all_but_two.min(0.99));
         let p50 = lateness.quantile(0.5);
         let max = lateness.max();
+
         let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         let ticks = CpuTicks::read();
         let used = match (self.last, ticks) {
@@ -126,9 +127,11 @@ impl StallMonitor {
         self.last = ticks;
         let idle = used.map(|used| used.share(used.idle));
         let steal = used.map(|used| used.share(used.steal));
+
         let has_lasting_delays = length >= MIN_LENGTH && p99 >= STARVED_P99;
         let has_long_stall = max >= STARVED_MAX;
         let has_much_steal = steal.is_some_and(|steal| steal >= STARVED_STEAL);
+
         Stalls {
             stall_p50_ms: millis(p50),
             stall_p99_ms: millis(p99),
@@ -194,9 +197,11 @@ mod tests {
     fn proc_stat_is_read_field_by_field() {
         let from = CpuTicks::parse("cpu  10 0 10 70 10 0 0 0 0 0\ncpu0 1 2 3").unwrap();
         assert_eq!(from, CpuTicks { total: 100, idle: 80, steal: 0 });
+
         let to = CpuTicks::parse("cpu  60 0 10 100 10 0 0 20 0 0").unwrap();
         let used = to.since(from);
         assert_eq!((used.share(used.idle), used.share(used.steal)), (0.3, 0.2));
+
         assert_eq!(CpuTicks::parse("intr 1 2 3"), None);
         assert_eq!(CpuTicks::parse("cpu 1 2"), None);
     }

@@ -80,8 +80,10 @@ pub(super) fn some_of_all(
     };
     let (core, others): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));
+
     let places_for_others = fitting(time).saturating_sub(core.len()).max(1);
     let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);
+
     let count = core.len() + drawn.len();
     let time = duration::text(time);
     let reason = format!("{time} allows at most {count} classes; other seeds play these");
@@ -92,6 +94,7 @@ pub(super) fn some_of_all(
         cause: OmissionCause::LeftToOtherSeeds,
     });
     let omitted = omitted.collect();
+
     let chosen: BTreeSet<String> = core.into_iter().chain(drawn).collect();
     (chosen.into_iter().collect(), omitted)
 }
@@ -107,6 +110,7 @@ pub(super) fn swarm(
     let mut random = Random::new(seed.derive("swarm"), 0);
     let mut left = available.to_vec();
     random.shuffle(&mut left);
+
     // One class is always drawn, and each other class half of the time.
     let mut drawn = Vec::from_iter(left.pop());
     for class in left {
@@ -115,6 +119,7 @@ pub(super) fn swarm(
         }
     }
     let chosen: BTreeSet<String> = drawn.into_iter().take(fitting(time)).collect();
+
     let mut intensities = BTreeMap::new();
     for class in &chosen {
         let choices = Intensity::ALL.map(|intensity| (1, intensity));
@@ -123,6 +128,7 @@ pub(super) fn swarm(
             intensities.insert(class.clone(), intensity);
         }
     }
+
     (chosen.into_iter().collect(), intensities)
 }
 

@@ -91,6 +91,7 @@ mod tests {
         let text = "name = 'a'\nabout = 'a'\nstart = 'true'\nclient = 'true'\nports = { peers = [1], client = 2 }\n\
                     shared_network = true\nvariables.size = [1, 2, 'x']";
         std::fs::write(&path, text).unwrap();
+
         let size =
             |plan: &Plan| plan.system().lifecycle().unwrap().variable("size").unwrap().clone();
         for (typed, wanted) in [("", ["1", "2", "x"]), ("-- size=7", ["7"; 3])] {
@@ -101,11 +102,13 @@ mod tests {
                     serde_json::from_str(&serde_json::to_string(&plan).unwrap()).unwrap();
                 replay.check().unwrap();
                 assert_eq!((size(&replay), plan.arguments.len()), (size(&plan), 1));
+
                 let other = if size(&plan) == "1" { "size=2" } else { "size=1" };
                 assert_eq!(replay.other_setting(&plan.arguments[0]).unwrap(), other);
                 assert_eq!(plan.setting_instead_of(&plan.arguments[0]).unwrap(), other);
                 size(&plan)
             });
+
             sizes.sort();
             assert_eq!(sizes, wanted);
         }

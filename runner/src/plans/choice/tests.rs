@@ -27,6 +27,7 @@ fn consecutive_seeds_share_out_all_values() {
             assert_eq!(dealt.collect::<BTreeSet<_>>().len(), length, "{length} {count}");
         }
     }
+
     assert_eq!(deal(&[1, 2, 3], 1, Seed(u64::MAX), 0).len(), 1);
 }
 
@@ -42,7 +43,9 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         assert_eq!(left[0].reason, "30s allows at most 10 classes; other seeds play these");
         played.extend(chosen);
     }
+
     assert_eq!(played.len(), all().len(), "consecutive runs play every class");
+
     let (chosen, left) = some_of_all(
         all(),
         false,

@@ -117,6 +117,7 @@ mod tests {
         if let Err(why) = netns::probe() {
             return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
         }
+
         let user = nix::unistd::geteuid();
         let group = nix::unistd::getegid();
         // In its own user namespace a process can set the limit of network namespaces to zero.
@@ -134,6 +135,7 @@ mod tests {
             }
             Ok(())
         };
+
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args([
             "--exact",
@@ -145,6 +147,7 @@ mod tests {
         // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
         unsafe { command.pre_exec(forbid) };
         let said = String::from_utf8(command.output().unwrap().stdout).unwrap();
+
         let wanted = "254 the nodes of system `pond` need network namespaces: entering a network namespace is not possible here";
         assert!(said.contains(wanted) && said.contains("run as root, or allow"), "{said}");
         let wanted = "; nor can they share the network of this machine: they name themselves";

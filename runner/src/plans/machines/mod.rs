@@ -75,6 +75,7 @@ impl Machines {
             ))
             .hint("write what they share under `[files]`, or let `setup` send it to them"));
         }
+
         local::packets().as_ref().map_err(|error| {
             Failure::usage(format!(
                 "`--hosts` needs network namespaces on this machine too, but {}",
@@ -83,6 +84,7 @@ impl Machines {
             .hint("`harness help rights` says what the packet network needs")
         })?;
         system.check_side(Side::Clients)?;
+
         let hosts = setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect();
         let machines = Self { hosts, ..Self::default() };
         machines.admit_distance()?;
@@ -115,6 +117,7 @@ impl Machines {
         if self.is_emulated {
             return Ok((system.check_prerequisites()?, None));
         }
+
         if system.profile().faults.raft.is_some() {
             self.allow(&faults::Message, system).map_err(|why| {
                 Failure::usage(format!("the messages of `raft` cannot be read: {why}")).hint(
@@ -122,9 +125,11 @@ impl Machines {
                 )
             })?;
         }
+
         let Some((first_host, first_facts)) = self.hosts.first() else {
             return Ok((system.check_prerequisites()?, local::check(system)?));
         };
+
         let mut warnings = Vec::new();
         for (host, HostFacts { version, warning, .. }) in &self.hosts {
             warnings.extend(warning.iter().map(|warning| format!("on {host}, {warning}")));
@@ -142,6 +147,7 @@ impl Machines {
                 self.unused.join(", ")
             ));
         }
+
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok((Installation::new(first_facts.version.clone(), warning), None))
     }
@@ -197,17 +203,20 @@ impl Machines {
         if self.is_emulated && (!fault.needs_packets() || local::can_use_packets(system)) {
             return Ok(());
         }
+
         for (host, facts) in &self.hosts {
             if let Some(why) = facts.obstacles.get(fault.name()) {
                 return Err(format!("on the host {host}: {why}"));
             }
         }
+
         if fault.power() == Capability::Message && local::can_use_packets(system) {
             if !self.hosts.is_empty() {
                 return Err("its relays run only on this machine; leave out `--hosts`".to_owned());
             }
             local::check_packets(system)?;
         }
+
         if self.hosts.is_empty() {
             fault.check_prerequisites()?;
             match fault.power() {
@@ -217,6 +226,7 @@ impl Machines {
                 _ => {}
             }
         }
+
         if fault.needs_packets() { local::check_packets(system) } else { Ok(()) }
     }
 }
@@ -295,6 +305,7 @@ mod tests {
             let hosts = hosts.map(|(name, round_trip)| (name.to_owned(), facts(round_trip)));
             Machines { hosts: hosts.into(), ..Machines::default() }.admit_distance()
         };
+
         assert!(admit(400).is_ok());
         let refusal = admit(401).unwrap_err().to_string();
         assert!(refusal.contains("to the host far takes 401.0 ms"), "{refusal}");

@@ -97,10 +97,12 @@ mod tests {
         for path in ["a/.git", "a/ci/db.toml", "b/.git", "b/ci/db.toml", "copy/db.toml", "c/.git"] {
             std::fs::create_dir_all(at(path)).unwrap();
         }
+
         let mut plan = Plan::resolve(&Request::default(), Seed(1)).unwrap();
         plan.system = "db.toml".to_owned();
         plan.program = Some(at("a/ci/db"));
         plan.arguments = vec![format!("lib={}", at("a/ci/lib").display())];
+
         for (here, expected) in [("a", "a/ci"), ("b", "b/ci"), ("b/ci", "b/ci"), ("copy", "copy")] {
             let moved = plan.in_checkout(&at("a/ci"), &at(here)).unwrap();
             assert_eq!(moved.base_directory.clone().unwrap_or(at(here)), at(expected));

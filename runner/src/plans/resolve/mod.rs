@@ -73,12 +73,14 @@ impl Plan {
         check_sizes(request, system, nodes)?;
         let machines = find_machines(request, system, nodes, &subject)?;
         let (Installation { version, warning, .. }, shared_network) = machines.check(system)?;
+
         let timing = find_timing(request, system, &machines)?;
         let (workload, consistency) = find_promise(request, system, workload, nodes)?;
         let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
         let fast_timing = rounds::timing(request, system, nodes, &machines, timing);
         let timing = fast_timing.unwrap_or(timing);
         let has_fast_rounds = fast_timing.is_some();
+
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
         let selected =
             find_faults(request, system, workload, &machines, nodes, seed, has_fast_rounds)?;
@@ -141,6 +143,7 @@ impl Plan {
             base_directory: None,
             own_workload: subject.own,
         };
+
         let mut plan = Self { record, subject };
         plan.add_faults(request, system, has_fast_rounds)?;
         plan.settle_keys(request, workload);
@@ -173,6 +176,7 @@ impl Plan {
             // `draw_upgrade` plans these steps, so the class gets no rounds.
             self.record.faults.retain(|class| class != faults::Upgrade.name());
         }
+
         match &request.schedule {
             Some(path) => self.load_schedule(path)?,
             None => {
@@ -187,16 +191,19 @@ impl Plan {
                 self.confine(request);
             }
         }
+
         if has_fast_rounds {
             self.speed_up(request, system);
         }
         self.draw_upgrade(request, system)?;
         self.check_upgrade(system)?;
         self.lose_held_messages(system);
+
         if has_fast_rounds || request.schedule.is_some() {
             self.vary_snapshots(request, system);
         }
         self.size_segments();
+
         self.check_targets()?;
         self.check_layers()
     }
@@ -221,17 +228,20 @@ impl Plan {
             Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
                 .hint("`harness help schedules` shows how one is written; a run's plan holds one under `schedule`")
         };
+
         let WrittenSchedule { schedule, repeats, scripts, .. } =
             schedule_file::read(path).map_err(refuse)?;
         if !scripts.is_empty() && self.workload != workloads::api::NAME {
             return Err(refuse("its `scripts` need `--workload api`".to_owned()));
         }
+
         self.scripts = scripts;
         self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
         self.faults.sort_unstable();
         self.omitted.clear();
         self.swarm.clear();
         self.intensities.clear();
+
         if repeats {
             let check_budget = |part: &Schedule, kind: &NodeKind| {
                 budget::check_round(part, kind.nodes.len(), &kind.budget)
@@ -250,6 +260,7 @@ impl Plan {
             schedule.entries.iter().for_each(|entry| self.make_room(entry.latest_end()));
             self.schedule = schedule;
         }
+
         self.check_schedule()
             .map_err(|failure| Failure { hints: failure.hints, ..refuse(failure.message) })
     }
@@ -264,6 +275,7 @@ impl Plan {
         self.restore_secrets()?;
         let system = &*self.load_system()?;
         system.check(Setting::Nodes(self.nodes))?;
+
         let machines = self.machines()?;
         let (installation, shared_network) = machines.check(system)?;
         machines.admit_timeouts(self, system)?;
@@ -272,6 +284,7 @@ impl Plan {
         self.kinds.clone_from(&system.profile().nodes.kinds);
         self.check_upgrade(system)?;
         self.shared_network = shared_network;
+
         let workload = under_model(self.load_workload(system)?, self.consistency.as_deref());
         // The file that describes the system may have changed since the plan was written.
         let asked = self.functions(workload);
@@ -281,6 +294,7 @@ impl Plan {
             self.operations =
                 supported.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
         }
+
         self.admit_programs()?;
         self.check_layers()?;
         system.own_classes().sync_scope(|| self.check_schedule())
@@ -291,6 +305,7 @@ impl Plan {
         let system = &**self.system();
         let machines = self.machines()?;
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
+
         let mut kinds = system.kinds(self.nodes);
         for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
             check_applicable(find_fault(class, "--schedule")?, system, &machines, &kinds)
@@ -301,10 +316,12 @@ impl Plan {
                 Failure::usage(format!("a `moment` on a disk cannot be seen: {why}"))
             })?;
         }
+
         for kind in &mut kinds {
             kind.budget = within_leases(kind.budget, self.lease_drift_ppm);
         }
         self.check_named_nodes_exist()?;
+
         // The plan's own schedule comes first, and the rounds follow.
         for (place, schedule) in self.schedules().enumerate() {
             let is_round = place > 0;
@@ -312,6 +329,7 @@ impl Plan {
                 |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, is_round);
             kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
         }
+
         self.check_shares()
     }
 

@@ -77,6 +77,7 @@ fn a_short_run_of_all_leaves_out_what_does_not_fit() {
 fn none_and_all() {
     let none = resolve("--faults none --nodes 1 --clients 1").unwrap();
     assert!(none.rounds.is_empty() && none.faults.is_empty());
+
     for faults in ["all", "swarm"] {
         let refusal = resolve(&format!("--faults {faults} --nodes 1")).unwrap_err();
         assert!(refusal.contains("would inject no fault"), "{refusal}");
@@ -102,12 +103,15 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
         assert!(plan.election.as_millis() == 45 && plan.varies_snapshots);
         assert!(plan.faults.iter().any(|class| class == "message"));
         leases.push(plan.lease_drift_ppm);
+
         let text = serde_json::to_string(&plan).unwrap();
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
         plan.check().unwrap();
+
         plan.rounds[0].schedule.entries[0].same_as = Some(99);
         assert!(plan.check().is_err());
     }
+
     leases.sort_unstable();
     assert_eq!(leases, [&[None; 4][..], &[Some(50_000); 8]].concat());
     assert!(!resolve("--faults all --election 300ms").unwrap().varies_snapshots);
@@ -152,9 +156,11 @@ fn a_clock_that_drifts_more_than_was_declared_is_refused() {
         let path = file.path().display();
         resolve(&format!("--time 20s --lease-drift 200 --schedule {path}"))
     };
+
     let plan = written(-200).unwrap();
     assert!(plan.has_clock_faults());
     assert!(!resolve("--faults kill").unwrap().has_clock_faults());
+
     let error = written(201).unwrap_err();
     assert!(error.contains("a `rate_ppm` of 201; the system claims to survive 200"), "{error}");
 }
@@ -171,17 +177,21 @@ fn clients_ask_only_for_operations_that_the_system_has() {
         std::fs::write(&path, text).unwrap();
         format!("--faults none --system {}", path.display())
     };
+
     let words = with("operations = [\"write\", \"read\"]");
     let mut plan = resolve(&words).unwrap();
     assert_eq!(plan.operations, ["read", "write"]);
     let workload = workloads::by_name("kv").unwrap();
     assert_eq!(plan.functions(workload), ["read", "write"]);
+
     // Simulate an older plan, written before the system file listed its operations.
     plan.operations.clear();
     plan.check().unwrap();
     assert_eq!(plan.operations, ["read", "write"]);
+
     let words = with("operations = [\"read\", \"write\", \"cas\"]");
     assert_eq!(resolve(&words).unwrap().operations, ["read", "write", "cas"]);
+
     for all in [format!("{words} --workload register"), with(""), "--faults none".to_owned()] {
         let plan = resolve(&all).unwrap();
         assert!(plan.operations.is_empty(), "{all}");
@@ -232,6 +242,7 @@ fn a_schedule_comes_back_from_a_file() {
     let file = tempfile::NamedTempFile::new().unwrap();
     serde_json::to_writer(file.as_file(), &drawn.schedule).unwrap();
     let path = file.path().display();
+
     let taken = resolve(&format!("--time 20s --schedule {path}")).unwrap();
     assert_eq!(
         records::plan::PlanRecord {
@@ -242,13 +253,16 @@ fn a_schedule_comes_back_from_a_file() {
         drawn.record,
         "it is played as written"
     );
+
     let short = resolve(&format!("--time 2s --schedule {path}")).unwrap_err();
     assert!(short.contains("ends after the work does"), "{short}");
+
     let mut more = drawn.clone();
     for entry in &mut more.schedule.entries {
         entry.target = faults::Target::Majority;
     }
     assert!(more.check().is_err(), "a plan that was edited");
+
     let file = tempfile::NamedTempFile::new().unwrap();
     serde_json::to_writer(file.as_file(), &more.schedule).unwrap();
     let path = file.path().display();
@@ -293,6 +307,7 @@ fn what_a_system_does_not_claim_is_left_out_of_all_and_what_it_does_not_have_is_
         let told = all.omitted.iter().find(|omission| omission.fault == fault).unwrap();
         assert!(told.reason.contains(why), "{told:?}");
     }
+
     assert_eq!(resolve(&format!("{nodes} --faults kill")).unwrap().faults, ["kill"]);
     for flag in ["--heartbeat", "--election"] {
         let refused = resolve(&format!("{nodes} {flag} 1s")).unwrap_err();
@@ -315,6 +330,7 @@ fn the_five_classic_scenarios_are_schedules() {
         }
         names.push(path.file_stem().unwrap().to_str().unwrap().to_owned());
     }
+
     names.sort_unstable();
     let classic = [
         "follower-down",
@@ -363,11 +379,13 @@ fn a_schedule_without_entries_must_say_so() {
     for text in ["", " \n", "# to do\n", "entry = []", "{\"entries\": []}"] {
         assert!(resolve(text).unwrap_err().contains("it has no entry"), "{text}");
     }
+
     let released =
         "# Failed in 10 of 10 runs with 0 faults, 2 clients:\n# harness run\nentry = [\n]\n";
     for text in ["faults = 'none'", released] {
         assert!(resolve(text).unwrap().faults.is_empty(), "{text}");
     }
+
     let late = "[[entry]]\nat = '9s'\nfault = 'kill'\nfor = '1s'";
     assert!(resolve(late).unwrap_err().contains("ends after the work"));
     for text in ["faults = 'kill'", &format!("faults = 'none'\n{late}")] {
@@ -403,6 +421,7 @@ fn a_class_can_be_left_out_of_all_and_swarm() {
             assert!(plan.omitted.iter().any(|omitted| omitted.fault == class));
         }
     }
+
     assert!(resolve("--faults all,-kill").unwrap().has_brief_rounds());
     assert!(resolve("--faults all,-kil").unwrap_err().contains("`kil`"));
 }
@@ -424,6 +443,7 @@ fn a_swarm_is_some_of_all_by_the_seed() {
         sizes.insert(plan.faults.len());
         intensities.extend(plan.intensities.values().copied());
     }
+
     assert!(sizes.len() > 2, "{sizes:?}");
     assert_eq!(intensities.len(), 2, "rare and dense; as usual is not written down");
 }
@@ -445,10 +465,12 @@ fn shards_change_the_defaults_and_add_their_faults() {
     assert_eq!(resolve("--bug moved-range-serves").unwrap().clients, plan.clients);
     assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));
     assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
+
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), plan);
     plan.check().unwrap();
     plan.shards = None;
     assert!(plan.check().is_err(), "its faults need shards");
+
     assert_eq!(resolve("--shards 6 --keys 8").unwrap().keys, 8);
     let single = json!(resolve("--faults all").unwrap());
     assert!(single.get("shards").is_none() && !single["omitted"].to_string().contains("split"));

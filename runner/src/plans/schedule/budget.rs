@@ -94,6 +94,7 @@ mod tests {
         let again = json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": 1500}},
             "duration_ms": 1000, "target": "minority", "seed": 2});
         assert!(check(&written(again.clone()), 5, &FIVE).is_err());
+
         let mut same = again;
         same["same_as"] = json!(1);
         assert_eq!(check(&written(same), 5, &FIVE), Ok(()));

@@ -87,6 +87,7 @@ pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
     let mut aimed =
         Vec::from_iter(schedule.entries.iter().filter_map(|entry| Some((entry, entry.aim()?))));
     aimed.sort_by_key(|(entry, _)| entry.trigger.earliest());
+
     let mut previous: Option<&Entry> = None;
     for (entry, aim) in aimed {
         if aim.in_restart && !crashes_one_node(entry) {
@@ -95,6 +96,7 @@ pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
                 entry.id
             ));
         }
+
         let reuses_target_too_early = |other: &&Entry| {
             other.same_as == Some(entry.id)
                 && other.trigger.earliest() <= entry.trigger.latest() + aim.within
@@ -105,6 +107,7 @@ pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
                 other.id, entry.id
             ));
         }
+
         if let Some(other) = previous
             && other.latest_end() > entry.trigger.earliest()
         {
@@ -115,6 +118,7 @@ pub(in crate::plans) fn check(schedule: &Schedule) -> Result<(), String> {
         }
         previous = Some(entry);
     }
+
     Ok(())
 }
 

@@ -62,6 +62,7 @@ impl Plan {
         let (class, how) = harshest_first
             .into_iter()
             .find(|(class, _)| self.faults.iter().any(|chosen| chosen == class))?;
+
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.
         let mut random = Random::new(self.seed.derive("outage"), 0);
         let mut latest = LONGEST_WARM_UP.min(self.time / 8);
@@ -73,6 +74,7 @@ impl Plan {
             latest = latest.min(self.election * 4);
         }
         let earliest = latest * 2 / 3;
+
         Some(Entry {
             id: 1,
             fault: class.to_owned(),
@@ -121,6 +123,7 @@ mod tests {
             let text = "name = 'a'\nabout = 'b'\nstart = ['sh']\nclient = ['sh']\nnodes = 3\n\
                 ports = { peers = [1], client = 2 }\nshared_network = true\n";
             std::fs::write(&path, format!("{text}durable = {is_durable}")).unwrap();
+
             let runs =
                 [("kill", "60s"), ("partition,crash", "60s"), ("all", "60s"), ("kill", "10s")];
             for (seed, (faults, time)) in (0..12).zip(runs.into_iter().cycle()) {
@@ -128,6 +131,7 @@ mod tests {
                     ["run", "--faults", faults, "--time", time, "--system", path.to_str().unwrap()];
                 let mut plan = Plan::resolve(&Words::parse_from(words).run, Seed(seed)).unwrap();
                 plan.check().unwrap();
+
                 let first = plan.schedules().find_map(|schedule| schedule.entries.first()).unwrap();
                 let crashes = faults::registry::by_name(&first.fault).unwrap().tests_crashes();
                 let is_outage = crashes

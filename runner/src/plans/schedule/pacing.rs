@@ -87,18 +87,22 @@ mod tests {
             ("", "--faults partition,pause --time 2s", true),
             ("", "--faults all --time 4s", true),
             ("failover = '5s'", "--faults partition --time 12s", true),
+            // A single node has no failover by which rounds could be scaled.
             ("nodes = 1", "--faults kill,pause --time 1s", false),
         ] {
             let mut plan = resolve(keys, words, 1);
             assert_eq!(plan.pacing.scales_rounds, is_scaled, "{keys} {words}");
             assert!(plan.schedule.entries.is_empty(), "{keys} {words}");
+
             let first = plan.rounds.iter().take(plan.faults.len() + 1);
             let first: Vec<&str> = first.flat_map(|round| round.schedule.classes()).collect();
             assert!(plan.faults.iter().all(|class| first.contains(&class.as_str())), "{first:?}");
+
             let text = serde_json::to_string(&plan).unwrap();
             assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
             assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys} {words}");
         }
+
         assert!(resolve("", "--faults none", 1).rounds.is_empty());
     }
 

@@ -122,12 +122,14 @@ impl Plan {
         if classes == 0 {
             return Ok(());
         }
+
         let least = LEAST_CLASS_TIME * if may_omit { 1 } else { classes as u32 };
         self.make_room(least.max(Duration::from_secs(1)));
         if self.time < least {
             let error = ScheduleError::TooShort { work: self.time, classes };
             return Err(Failure::usage(error.to_string()).hint("try a longer `--time`"));
         }
+
         let scales_rounds = !profile.nodes.takes_settings && self.nodes > 1;
         let mut options = RoundOptions::default();
         options.election = profile.nodes.takes_settings.then_some(self.election);
@@ -138,6 +140,7 @@ impl Plan {
         options.shuffles_opening = wants_to_explore(request, system, self.seed);
         self.rounds = Round::draw(&self.schedule_settings(), &options)
             .map_err(|error| Failure::usage(error.to_string()))?;
+
         if !is_fast {
             // With `all` or `swarm`, measuring the failover takes priority over giving every class a turn.
             let fits_classes = !(may_omit && scales_rounds);

@@ -55,18 +55,21 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
     if !has_variants(&**system) {
         return Err(refuse(&format!("the nodes of system `{}` cannot be upgraded", system.name())));
     }
+
     let current_value =
         |name: &str| system.lifecycle().and_then(|lifecycle| lifecycle.variable(name));
     if let Some(name) = upgrade.variables.keys().find(|name| current_value(name).is_none()) {
         return Err(refuse(&format!("system `{}` has no variable `{name}`", system.name()))
             .hint("a system file declares its variables under `variables`"));
     }
+
     let folder = plan.directory().unwrap_or_default();
     let program_path =
         |name: &String| if name.contains('/') { folder.join(name) } else { name.into() };
     let old = plan.selection();
     let program = upgrade.program.as_ref().map(program_path);
     let old_program = old.program.as_deref().or(system.profile().nodes.program.as_deref());
+
     let keeps_program = match program.as_deref() {
         Some(new) => old_program.is_some_and(|old| is_same_path(new, old)),
         None => true,
@@ -76,6 +79,7 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
     if keeps_program && keeps_variables {
         return Err(refuse("the nodes run this variant already"));
     }
+
     let new = Selection { program: program.clone().or(old.program.clone()), ..old };
     let version = checked_version(new, upgrade)?;
     let variables = upgrade.variables.clone();
@@ -166,8 +170,10 @@ impl Plan {
         if has_one_kind {
             return Ok(chosen);
         }
+
         chosen.retain(|kind| kind.budget.down > 0 || survives_outage(kind));
         let is_changed = |kind: &NodeKind| changes_kind(upgrade, system, kind);
+
         // A script may read a variable that no command names. Then no kind is known to change.
         let first_changed_kind =
             self.kinds.iter().map(|profile| &profile.kind).find(|kind| is_changed(kind));
@@ -182,6 +188,7 @@ impl Plan {
             return Err(refuse(&why)
                 .hint("a kind must be in `--faults-on`, and `survives` must not be 0 for it"));
         }
+
         Ok(chosen)
     }
 
@@ -194,6 +201,7 @@ impl Plan {
         let Some(upgrade) = self.upgrade.as_ref().filter(|upgrade| upgrade.is_drawn) else {
             return Ok(());
         };
+
         let mut steps = Vec::new();
         for kind in self.kinds_to_upgrade(upgrade, request, system)? {
             steps.extend(self.upgrade_steps(&kind));
@@ -203,6 +211,7 @@ impl Plan {
             downgrades.iter_mut().for_each(|step| Upgrade::set_downgrade(&mut step.how));
             steps.extend(downgrades.into_iter().rev());
         }
+
         let count = steps.len() as u32;
         for (number, step) in (0..).zip(&mut steps) {
             step.trigger = Trigger::At { time: step_time(number, count, self.time) };
@@ -211,6 +220,7 @@ impl Plan {
             step.seed = self.seed.derive(&format!("upgrade {number}")) >> 11;
         }
         self.schedule.entries = steps;
+
         let is_crowded =
             self.schedule.entries.windows(2).any(|pair| {
                 pair[0].latest_end() + Upgrade.heal_time() > pair[1].trigger.earliest()
@@ -219,6 +229,7 @@ impl Plan {
             return Err(refuse(&format!("the run is too short for {count} restarts"))
                 .hint("try a longer `--time`"));
         }
+
         self.faults.push(Upgrade.name().to_owned());
         self.faults.sort_unstable();
         self.check_schedule().map_err(|failure| failure.within("`--upgrade-to`"))
@@ -259,6 +270,7 @@ impl Plan {
                 .hint("name it with `--upgrade-to`; `harness help upgrades`");
             return if is_wanted { Err(missing) } else { Ok(()) };
         };
+
         if steps.iter().any(|step| Upgrade::is_downgrade(&step.how))
             && !system.profile().faults.survives_downgrade
         {
@@ -272,6 +284,7 @@ impl Plan {
                 refuse("nodes on other hosts cannot be upgraded").hint("leave `--hosts` out")
             );
         }
+
         let (variant, new) = match &system.profile().nodes.containers {
             Some(project) => of_containers(&upgrade, project)?,
             None => of_processes(&upgrade, self)?,
@@ -280,6 +293,7 @@ impl Plan {
         // The name of an image says nothing certain about the version in it.
         upgrade.variant =
             NodeVariant { changes_version: old != new && variant.images.is_empty(), ..variant };
+
         // If both variants have the same version, the words of `--upgrade-to` tell them apart.
         let typed = format!("{new} ({})", masked(&upgrade.text(upgrade.program.clone())));
         upgrade.versions = if old == new { [old, typed] } else { [old, new] };
@@ -347,6 +361,7 @@ mod tests {
             assert!(plan.rounds.iter().all(|round| !round.schedule.classes().contains(&"upgrade")));
             assert!(!plan.rounds.is_empty() && plan.faults.contains(&"upgrade".to_owned()));
             assert_eq!(plan.upgrade.as_ref().unwrap().versions, ["7", "7 (format=2)"]);
+
             let step = |entry: &faults::Entry| {
                 (
                     entry.trigger.earliest().as_secs(),
@@ -356,10 +371,12 @@ mod tests {
             };
             Vec::from_iter(plan.timed_faults().iter().map(step))
         };
+
         let rolling = [3, 8, 13].map(|second| (second, Target::One, false));
         assert_eq!(steps("", 4), rolling);
         assert_eq!(steps(" durable=true", 5), rolling);
         assert_eq!(steps(" durable=true", 4), [(8, Target::All, false)]);
+
         let both = steps(" survives_downgrade=true", 4);
         assert_eq!(
             Vec::from_iter(both.iter().map(|step| step.2)),
@@ -376,6 +393,7 @@ mod tests {
             "[[entry]]\nat = '1s'\nfault = 'upgrade'\ntarget = 'n1'\nfor = '1s'\nhow.back = true",
         )
         .unwrap();
+
         for (words, part) in [
             ("--faults upgrade", "needs a variant"),
             ("--upgrade-to format=1", "run this variant already"),

@@ -107,6 +107,7 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
     } else {
         parse(&text)?
     };
+
     let count = written.schedule.entries.len();
     if count == 0 {
         let is_empty_on_purpose = written.wants_no_faults || is_shrunk(path);
@@ -116,6 +117,7 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
             ));
         }
     }
+
     let (limit, kind) = if written.repeats {
         (MAX_ROUND_ENTRIES, "a schedule that repeats")
     } else {
@@ -124,6 +126,7 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
     if count > limit {
         return Err(format!("it has {count} entries, and the limit for {kind} is {limit}"));
     }
+
     Ok(written)
 }
 
@@ -144,6 +147,7 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
         let (at, why) = toml_error(text, &error);
         format!("line {}: {why}", line_of(text, at))
     })?;
+
     if let Some(faults) = &file.faults
         && (faults.get_ref() != "none" || !file.entry.is_empty())
     {
@@ -152,6 +156,7 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
             "line {line}: only a file without entries has `faults`, as `{NO_FAULTS}`"
         ));
     }
+
     let mut events = file.entry.iter().filter_map(|table| table.get_ref().get("on"));
     let repeats = events.any(|event| event.as_str() == Some("healthy"));
     let mut entries = Vec::new();
@@ -167,6 +172,7 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
         entries.push(entry.map_err(with_location)?);
     }
     entries.sort_by_key(|entry| entry.trigger.earliest());
+
     Ok(WrittenSchedule {
         schedule: Schedule { entries },
         repeats,
@@ -196,10 +202,12 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
     if written.heal.is_some() && !fault.has_heals() {
         return Err(format!("a {} has no `heal`; leave it out", fault.name()));
     }
+
     let duration = time("for", &written.lasts)?;
     if duration.is_zero() {
         return Err("`for` is zero; give it at least \"1ms\"".to_owned());
     }
+
     let how = written.how.map(serde_json::to_value).transpose();
     let mut entry = Entry {
         id: written.id.unwrap_or(number),
@@ -213,6 +221,7 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         how: how.map_err(|error| format!("`how`: {error}"))?.unwrap_or_default(),
         seed: written.seed.unwrap_or(number),
     };
+
     if let Some(kind) = &written.kind {
         entry.set_kind(kind);
     }
@@ -244,6 +253,7 @@ fn trigger(written: &FileEntry) -> Result<Trigger, String> {
         text.as_ref().map_or(Ok(otherwise), |text| time(name, text))
     };
     let FileEntry { at, on, from, after, until, .. } = written;
+
     match (at, on.as_deref()) {
         (Some(at), None) if from.is_none() && after.is_none() && until.is_none() => {
             Ok(Trigger::At { time: time("at", at)? })
@@ -311,8 +321,10 @@ mod tests {
             for = "700ms"
             how.some = ["word", 1]
         "#;
+
         let schedule = parse(text).unwrap().schedule;
         assert_eq!(schedule, parse(text).unwrap().schedule, "one file is one schedule");
+
         let [cut, kill] = &schedule.entries[..] else { panic!("{schedule:?}") };
         let ms = Duration::from_millis;
         let armed = Trigger::OnLeaderChange { armed: ms(2000), after: ms(20), latest: ms(7000) };
@@ -321,6 +333,7 @@ mod tests {
         assert_eq!((kill.id, kill.trigger), (2, Trigger::At { time: ms(2000) }));
         assert_eq!((kill.target, kill.shape, kill.heal), (Target::Leader, None, None));
         assert_eq!(kill.how, serde_json::json!({"some": ["word", 1]}));
+
         assert_eq!(parse("# nothing\n").unwrap().schedule.entries, []);
     }
 

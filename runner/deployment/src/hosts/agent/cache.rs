@@ -120,15 +120,20 @@ mod tests {
             folder.set_modified(SystemTime::now() - Duration::from_secs(hours * 3_600)).unwrap();
             (path, folder)
         };
+
         let removed = [create("copies/old", 200), create("runs/a.crash", 2)];
         let kept = [
+            // This run is old, but holds its lock.
             create("runs/a.long", 2),
             create("runs/a.young", 0),
+            // This run belongs to another host.
             create("runs/b.other", 2),
             create("copies/used", 100),
         ];
+
         kept[0].1.lock().unwrap();
         Cache::open(&create("runs/a.own", 0).0).unwrap();
+
         assert_eq!(removed.map(|(path, _)| path.exists()), [false; 2]);
         assert_eq!(kept.map(|(path, _)| path.exists()), [true; 4]);
     }

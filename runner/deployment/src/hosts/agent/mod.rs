@@ -79,15 +79,18 @@ fn serve(folder: &Path, load: LoadSystem) -> io::Result<()> {
     let pipe = |end| Pipe { end, limit: HARNESS_SILENCE_LIMIT };
     let mut input = BufReader::new(pipe(io::stdin().as_fd().try_clone_to_owned()?));
     let mut output = pipe(io::stdout().as_fd().try_clone_to_owned()?);
+
     // Nodes without a folder of their own run in the working directory, which must not be the user's home.
     std::env::set_current_dir(folder)?;
     let cache = Cache::open(folder)?;
     let folder = RunFolder::at(folder);
     // If the capabilities cannot be gained, the survey says what the host lacks.
     let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
+
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));
     start_heartbeat(Arc::clone(&outbox))?;
+
     let agent = Agent {
         load,
         folder,
@@ -100,6 +103,7 @@ fn serve(folder: &Path, load: LoadSystem) -> io::Result<()> {
         is_closed: AtomicBool::default(),
     };
     let agent: &'static Agent = Box::leak(Box::new(agent));
+
     loop {
         match protocol::receive(&mut input) {
             Ok((ToAgent::Call(id, request), _)) => agent.begin(id, request)?,
@@ -156,6 +160,7 @@ impl Agent {
     fn handle(&'static self, request: Request, is_cancelled: &dyn Fn() -> bool) -> Reply {
         let too_early = || Refusal::Broken("a request has come too early".to_owned());
         let nodes = || self.nodes.get().ok_or_else(too_early);
+
         match request {
             Request::Time => value((machine_time(), wall_time())),
             Request::Has(name) => value(self.cache.has(&name)),

@@ -55,21 +55,25 @@ impl Nodes {
     ) -> Result<Self, Box<dyn Error>> {
         let Orders { layout, part, has_disks, secrets } = orders;
         let network = PacketNetwork::start_part(&layout, part, socket)?;
+
         let mut paths = BTreeMap::new();
         for node in network.namespaces().nodes() {
             folder.create_node(node)?;
             paths.insert(node, NodePaths::of(folder, node)?);
         }
         create_machines(network.namespaces(), system, &paths);
+
         let files = paths
             .iter()
             .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
+
         Secrets::new(secrets).make_known();
         let is_embedded = false;
         let supervisor = Supervisor::start_own(is_embedded, has_disks.then_some(Mounts::Private))?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
         launcher.attach_disks(network.namespaces())?;
+
         let followed = Arc::clone(&tails);
         let harness = Arc::clone(outbox);
         launcher.on_exit(Box::new(move |ProcessExit { node, pid, status }| {
@@ -77,6 +81,7 @@ impl Nodes {
             // If the harness is gone, the main thread notices that too.
             let _ = followed.send_last_lines(node).and_then(|()| harness.send(&exited, &[]));
         }));
+
         Ok(Self {
             system,
             folder: folder.clone(),
@@ -107,11 +112,13 @@ impl Nodes {
         let launcher = &self.launcher;
         let system = self.system;
         let disks = self.disks();
+
         let lifecycle = || system.lifecycle().ok_or_else(|| missing("system file"));
         let clocks = || launcher.clocks().ok_or_else(|| missing("clocks of its own"));
         let probe_address = self.ports.probes.get(&node).copied().ok_or_else(|| missing("probe"));
         let process = |pid| NodeProcess { node, pid };
         let spec = |spec| self.spec(node, paths, spec);
+
         match request {
             NodeRequest::WriteFiles { spec: given, in_data } => {
                 reply(launcher.write_files(lifecycle()?, &spec(given), in_data))

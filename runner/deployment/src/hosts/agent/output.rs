@@ -128,11 +128,13 @@ impl Tails {
         let file = OutputFile::Assertions;
         let mut tails = tails.lock();
         let message = FromAgent::Output { node, file, time: machine_time() };
+
         let mut lines = Vec::new();
         let mut sent = Ok(());
         let send = |lines: &[u8]| {
             lines.chunks(CHUNK_BYTES).try_for_each(|chunk| self.outbox.send(&message, chunk))
         };
+
         for tail in tails.iter_mut() {
             read(tail, &mut |line| {
                 lines.extend(line.iter().chain(b"\n"));
@@ -142,6 +144,7 @@ impl Tails {
                 }
             });
         }
+
         sent.and_then(|()| send(&lines))
     }
 

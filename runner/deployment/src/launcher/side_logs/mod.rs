@@ -144,10 +144,13 @@ fn copy_rest(search: &mut FileSearch) {
 fn copy_reports(file: &mut SideFile, log: &NodeLog) -> io::Result<()> {
     let mut opened = file.open()?;
     let length = opened.metadata()?.len();
+
+    // A file that has shrunk is read again from its start.
     if length < file.offset {
         file.start = 0;
         file.offset = 0;
     }
+
     opened.seek(SeekFrom::Start(file.offset))?;
     let mut reader = BufReader::new(opened.take(length - file.offset));
     let mut report = String::new();
@@ -157,6 +160,7 @@ fn copy_reports(file: &mut SideFile, log: &NodeLog) -> io::Result<()> {
         if !bytes.ends_with(b"\n") && count < LINE_BYTES {
             return log.append(&report);
         }
+
         file.offset += count;
         let line = plain(&bytes);
         // With `tee`, the log has the report already.
@@ -165,6 +169,7 @@ fn copy_reports(file: &mut SideFile, log: &NodeLog) -> io::Result<()> {
             report = origin(file);
             file.lines_to_copy = REPORT_LINES;
         }
+
         if file.lines_to_copy > 0 {
             file.lines_to_copy -= 1;
             report += &line;

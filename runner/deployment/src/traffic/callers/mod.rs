@@ -139,6 +139,7 @@ fn serve(mut search: SocketSearch, requests: &Receiver<Request>, stats: &Mutex<L
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
+
         let now = Instant::now();
         let (due, later) = open.into_iter().partition(|pending| pending.due <= now);
         open = later;
@@ -222,11 +223,13 @@ impl SocketSearch {
             }
             lookups.push(lookup);
         }
+
         let mut nodes_by_inode = holders(&self.known, &wanted);
         if wanted.iter().any(|inode| !nodes_by_inode.contains_key(inode)) {
             self.known = snapshot::processes(&(self.running)()).unwrap_or_default();
             nodes_by_inode = holders(&self.known, &wanted);
         }
+
         let holder_of = |inode: u64| {
             let Some(nodes) = nodes_by_inode.get(&inode) else { return SearchResult::NotFound };
             match nodes.first() {
@@ -234,6 +237,7 @@ impl SocketSearch {
                 _ => SearchResult::SeveralNodes,
             }
         };
+
         let results = lookups.into_iter().map(|lookup| match lookup {
             Ok(Some(inode)) => holder_of(inode),
             Ok(None) => SearchResult::Gone,

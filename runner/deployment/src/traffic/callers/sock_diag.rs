@@ -103,11 +103,13 @@ fn request(sequence: u32, local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> 
     bytes.extend(sequence.to_ne_bytes());
     let sender_port_id = 0_u32;
     bytes.extend(sender_port_id.to_ne_bytes());
+
     // Address family, protocol, extensions and padding, followed by a mask that selects every
     // state.
     let [family, protocol] = [libc::AF_INET, libc::IPPROTO_TCP].map(|n| n as u8);
     bytes.extend([family, protocol, 0, 0]);
     bytes.extend(u32::MAX.to_ne_bytes());
+
     bytes.extend(local.port().to_be_bytes());
     bytes.extend(remote.port().to_be_bytes());
     for address in [local.ip(), remote.ip()] {
@@ -249,12 +251,14 @@ mod tests {
         for length in 0..whole.len() {
             assert!(parse(&whole[..length], 5).is_err(), "{length} bytes");
         }
+
         // The length in the header is wrong.
         for length in [0, 15, 16, 87, 89] {
             let mut other = whole.clone();
             other[..4].copy_from_slice(&u32::to_ne_bytes(length));
             assert!(parse(&other, 5).is_err(), "it says {length}");
         }
+
         let mut other = whole.clone();
         other[HEADER_BYTES] = 1;
         assert!(parse(&other, 5).is_err(), "of another family");
@@ -278,13 +282,17 @@ mod tests {
         let caller = TcpStream::connect(at).unwrap();
         let from = v4(caller.local_addr());
         let mut kernel = SockDiag::open().unwrap();
+
         assert_eq!(kernel.inode(from, at).unwrap(), Some(inode(&caller)));
         assert_eq!(kernel.inode(at, from).unwrap(), None, "nobody has accepted it");
+
         let (accepted, _) = listener.accept().unwrap();
         assert_eq!(kernel.inode(at, from).unwrap(), Some(inode(&accepted)));
+
         // The listening socket is not mistaken for a connected one.
         let stranger = SocketAddrV4::new(*from.ip(), from.port() ^ 1);
         assert_eq!(kernel.inode(at, stranger).unwrap(), None);
+
         drop(caller);
         // A child that another test has just forked may hold a copy of the socket for a moment.
         let is_gone = (0..1_000).any(|_| {

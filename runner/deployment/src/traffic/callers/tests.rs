@@ -92,6 +92,7 @@ fn a_caller_is_the_node_whose_processes_hold_its_end() {
     let lab = Lab::new();
     assert_eq!(check_caller_search(), Ok(()));
     let [(socket, _a, of_socket), (other, _b, of_other)] = [lab.connect(), lab.connect()];
+
     // The first process holds its connection itself. The second connection is held only by a
     // descendant in another session.
     let first = Process::holding(&socket, "exec sleep 600");
@@ -100,12 +101,14 @@ fn a_caller_is_the_node_whose_processes_hold_its_end() {
     lab.start(1, &first);
     lab.start(2, &second);
     assert_eq!((lab.who(of_socket), lab.who(of_other)), (Some(NodeId(1)), Some(NodeId(2))));
+
     // The third process starts after the processes were listed.
     let (late, _c, of_late) = lab.connect();
     let third = Process::holding(&late, "exec sleep 600");
     drop(late);
     lab.start(3, &third);
     assert_eq!(lab.who(of_late), Some(NodeId(3)));
+
     let CallerStats { found, gone, unknown, p50_us, p99_us } = lab.finder.found();
     assert_eq!((found, gone, unknown), (3, 0, 0));
     assert!(0 < p50_us && p50_us <= p99_us, "{p50_us} {p99_us}");
@@ -119,15 +122,19 @@ fn who_is_gone_or_of_no_node_is_nobody() {
     lab.start(1, &node);
     drop(held);
     assert_eq!(lab.who(call), Some(NodeId(1)));
+
     drop(node);
     assert_eq!(lab.who(call), None, "its process has ended");
+
     // The test process holds the connection, and it is not a node.
     let (_own, _b, call) = lab.connect();
     assert_eq!(lab.who(call), None);
+
     let never = AcceptedConnection { from: call.to, to: call.from };
     assert_eq!(lab.who(AcceptedConnection { from: "127.0.0.3:1".parse().unwrap(), ..never }), None);
     let error = super::find_self("127.0.0.3:1".parse().unwrap(), call.to).unwrap_err();
     assert_eq!(error, "the kernel does not report who owns a connection");
+
     let found = lab.finder.found();
     assert_eq!((found.found, found.gone, found.unknown), (1, 2, 1));
 }
@@ -140,8 +147,10 @@ fn a_socket_of_two_nodes_is_nobodys() {
     drop(held);
     lab.start(1, &holder);
     lab.start(2, &other);
+
     assert_eq!(lab.who(call), None);
     assert_eq!(lab.finder.found().unknown, 1);
+
     drop(other);
     assert_eq!(lab.who(call), Some(NodeId(1)), "the other has let go of it");
 }
@@ -154,6 +163,7 @@ fn a_process_that_is_not_known_yet_is_waited_for_alone() {
     let [unknown, known] = [&early, &held].map(|socket| Process::holding(socket, "exec sleep 600"));
     drop((early, held));
     lab.start(1, &known);
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let looked_for = lab.finder.who(of_early);
     assert_eq!(lab.who(of_held), Some(NodeId(1)), "while the other is looked for");
@@ -167,11 +177,13 @@ fn a_process_that_took_the_number_of_another_is_not_that_one() {
     let (held, _a, call) = lab.connect();
     let node = Process::holding(&held, "exec sleep 600");
     drop(held);
+
     let nodes = BTreeMap::from([(NodeId(1), node.pid())]);
     let listed = super::snapshot::processes(&nodes).unwrap();
     let wanted =
         [super::SockDiag::open().unwrap().inode(call.from, call.to).unwrap().unwrap()].into();
     assert_eq!(super::holders(&listed, &wanted).len(), 1);
+
     let earlier: Vec<_> =
         listed.into_iter().map(super::snapshot::ListedProcess::started_earlier).collect();
     assert!(super::holders(&earlier, &wanted).is_empty());

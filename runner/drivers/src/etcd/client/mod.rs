@@ -155,15 +155,18 @@ impl EtcdClient {
         while let Some(left) = retry_timer.left() {
             let locate_limit = LOCATE_LIMIT.max(self.attempt / 5);
             self.locate(left.min(locate_limit)).await;
+
             let Some(left) = retry_timer.left() else { break };
             let error = match self.attempt(&mut send, left.min(self.attempt)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
+
             let is_indefinite = error.row.class == ErrorClass::Indefinite;
             let may_retry = repeat == Repeat::Always || (self.retries_writes && !is_indefinite);
             let is_last_attempt = error.row.next == Next::Stop || !may_retry;
             let is_timeout = error.row == TIMEOUT;
+
             self.select_next(is_timeout);
             keep_for_report(&mut error_to_report, error);
             if is_last_attempt {
@@ -174,6 +177,7 @@ impl EtcdClient {
                 retry_timer.pause().await;
             }
         }
+
         Err(final_error(error_to_report))
     }
 

@@ -92,6 +92,7 @@ pub(super) async fn send(mut stub: Stub, object: &str, request: &Value) -> Attem
         // The revision in an answer about a lease may be stale.
         name => change_lease(stub, name, id).await.map(|()| PutResponse::default()),
     };
+
     match answer {
         Ok(answer) => {
             let revision = answer::revision(answer.header.as_ref());

@@ -151,6 +151,7 @@ impl Spelling {
             put: Some(Put { key: key.clone(), value: text(value), prev_kv }),
             ..SpelledOperation::default()
         };
+
         match *operation {
             KvOperation::Read { .. } => SpelledOperation {
                 range: Some(RangeRequest { key, range_end }),
@@ -181,6 +182,7 @@ impl Spelling {
         if self.branch == Branch::Nested {
             step = step.txn?.responses.pop()?;
         }
+
         Some(match operation {
             KvOperation::Read { key } => {
                 answer::of_range(key, &RangeResponse { header, ..step.range? })

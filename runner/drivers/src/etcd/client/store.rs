@@ -35,10 +35,12 @@ impl EtcdClient {
             success.extend(self.take_ballast());
         }
         let request = &TxnRequest { compare: guards.into_iter().map(compare).collect(), success };
+
         let only_reads = steps.iter().all(|step| matches!(step, StoreStep::Read(_)));
         let f = if only_reads { "read" } else { "txn" };
         let repeat = if only_reads { Repeat::Always } else { Repeat::IfRefused };
         let key = steps.first().map_or("", key_of);
+
         let send = |_, mut stub: Stub| async move {
             let response = stub.txn(request.clone()).await?;
             let revision = answer::revision(response.header.as_ref());
@@ -128,12 +130,14 @@ impl Store for EtcdClient {
             let prefix = prefix.as_str();
             // The attempt also needs time to open the stream, and to ask for the status if nothing has changed.
             let wait = self.attempt / 3;
+
             let send = |node, stub| async move {
                 let mut kept = kept.lock().await;
                 let mut open = match kept.take().filter(|open| open.is_at(node, prefix, from)) {
                     Some(open) => open,
                     None => OpenWatch::open(stub, node, prefix, from).await?,
                 };
+
                 // A timeout here may lose changes, so it must drop the stream.
                 let progress = open.next(wait).await?;
                 // From here on, the stream outlives a timeout. A new one would hide what a member sends after a stall.
@@ -144,9 +148,11 @@ impl Store for EtcdClient {
                     *kept = None;
                     return Err(error);
                 }
+
                 let seen_revision = None;
                 Ok((progress, seen_revision))
             };
+
             match self.perform(Repeat::Always, send).await? {
                 WatchProgress::Batch(batch) => {
                     self.watch = kept.lock().await.take();

@@ -116,6 +116,7 @@ impl Fake {
         let services = ["KV", "Maintenance", "Cluster", "Lease", "Watch"];
         assert!(services.iter().any(|name| service == format!("/etcdserverpb.{name}")));
         let method = method.to_owned();
+
         let (line, leader) = {
             let mut script = self.script.lock();
             match method.as_str() {
@@ -126,6 +127,7 @@ impl Fake {
                 }
             }
         };
+
         let head = |revision| self.header(revision);
         match (method.as_str(), line) {
             ("Watch", _) => Ok(silent_stream()),
@@ -261,6 +263,7 @@ async fn answers_are_answers_and_their_revisions_are_told() {
         Line::Value(None, 0),
     ];
     let members = members(ONE, 2, &lines);
+
     for (operation, end) in [
         (read(), "Value(Some(3))"),
         (write(), "Done"),
@@ -271,6 +274,7 @@ async fn answers_are_answers_and_their_revisions_are_told() {
         assert_eq!(members.ends(&operation).await, end);
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+
     let told = members.told();
     let short: Vec<_> = told.iter().map(|t| (t.f.as_str(), t.revision, t.wrote)).collect();
     let wanted = [("read", 5, false), ("write", 6, true), ("cas", 7, true), ("cas", 7, false)];
@@ -285,6 +289,7 @@ async fn an_effect_is_tried_again_only_after_what_certainly_did_nothing() {
     let first = members(ONE, 2, &again);
     assert_eq!(first.ends(&write()).await, "Done");
     assert_eq!(first.calls(), ["n1 Put", "n1 Put"]);
+
     for (line, end) in [
         (Line::Silence, "info timeout"),
         (Line::Word("etcdserver: request timed out"), "info node-timeout"),
@@ -306,9 +311,11 @@ async fn an_effect_is_tried_again_only_after_what_certainly_did_nothing() {
 async fn refusals_alone_are_a_failure_and_a_read_is_asked_again_after_anything() {
     let refused = vec![Line::Word("etcdserver: too many requests"); 40];
     assert_eq!(members(ONE, 2, &refused).ends(&write()).await, "fail overloaded");
+
     let large = members(ONE, 2, &[Line::Word("etcdserver: request is too large")]);
     assert_eq!(large.ends(&write()).await, "fail too-large");
     assert_eq!(large.calls().len(), 1, "no attempt can do better");
+
     let lines =
         [Line::Silence, Line::Word("etcdserver: leader changed"), Line::Value(Some("1"), 9)];
     let members = members(ONE, 2, &lines);
@@ -322,6 +329,7 @@ async fn refusals_alone_are_a_failure_and_a_read_is_asked_again_after_anything()
             members.revisions.now()
         })
     );
+
     assert_eq!(end, "Value(Some(1))");
     let told = members.told();
     assert_eq!((told.len(), told[0].revision), (1, 9));
@@ -358,6 +366,7 @@ async fn a_client_that_follows_goes_to_the_leader_and_away_from_one_that_is_sile
     assert_eq!(client.node(), Some(NodeId(3)));
     assert_eq!(client.call(&read(), DEADLINE).await, Ok(KvAnswer::Value(Some(1))));
     assert_eq!(members.calls(), ["n3 Put", "n3 Range", "n1 Range"]);
+
     let nobody = self::members(Route::Leader, 0, &[Line::Done(2)]);
     assert_eq!(nobody.ends(&write()).await, "Done", "any member passes it on");
 }
@@ -366,9 +375,13 @@ async fn a_client_that_follows_goes_to_the_leader_and_away_from_one_that_is_sile
 async fn a_renewal_counts_only_if_the_log_confirms_it() {
     let ended = Line::Word("etcdserver: requested lease not found");
     for (lines, expected) in [
+        // The write that follows confirms the renewal.
         ([Line::Renewed(2, 2), Line::Done(5)], Ok(true)),
+        // The write finds that the lease has ended.
         ([Line::Renewed(2, 2), ended], Ok(false)),
+        // The renewal was answered in an earlier term than the write.
         ([Line::Renewed(2, 1), Line::Done(5)], Err(ErrorClass::Indefinite)),
+        // A renewal without a time to live confirms nothing.
         ([Line::Renewed(0, 2), Line::Done(5)], Err(ErrorClass::Indefinite)),
     ] {
         let members = members(Route::Node(NodeId(1)), 1, &lines);

@@ -93,6 +93,7 @@ impl OpenWatch {
                 _ => return Err(AttemptError::new(STATUS, "the watch has ended")),
             }
         }
+
         let revisions = changes.iter().map(|change| change.revision);
         let through = revisions.fold(self.from.saturating_sub(1), u64::max);
         self.from = through.saturating_add(1);

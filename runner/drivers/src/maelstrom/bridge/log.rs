@@ -175,6 +175,7 @@ pub(super) mod tests {
         for _ in 0..2 * MAX_MARKS {
             log.broken("it is empty", b"");
         }
+
         let said = said();
         assert!(said.starts_with("[f00d] not of the protocol: it is empty: ``\n"), "{said}");
         assert_eq!(said.lines().count() as u64, MAX_MARKS + 1);

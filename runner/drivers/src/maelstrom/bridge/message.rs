@@ -187,6 +187,7 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
     if body.get("msg_id").is_some_and(|id| !id.is_i64() && !id.is_u64()) {
         return Err("its `msg_id` is not an integer".to_owned());
     }
+
     let required_fields: &[&str] = match kind {
         // In the workload `broadcast`, the answer to a read holds all messages instead of a value.
         "read_ok" if body.contains_key("messages") => &["messages"],
@@ -207,9 +208,11 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
         "error" => return Err("the `code` of its error is not an integer".to_owned()),
         other => return Err(format!("nothing is answered with a `{other}` here")),
     };
+
     if let Some(missing) = required_fields.iter().find(|name| !body.contains_key(**name)) {
         return Err(format!("a `{kind}` without `{missing}`, which is needed even if empty or 0"));
     }
+
     let is_allowed = |name: &str| {
         ["type", "in_reply_to", "msg_id"].contains(&name) || required_fields.contains(&name)
     };
@@ -234,6 +237,7 @@ mod tests {
         assert_eq!(message.clone().into_line(), PLAIN.as_bytes());
         let numbered = String::from_utf8(message.numbered(7)).expect("text");
         assert_eq!(numbered, PLAIN.replacen('{', "{\"id\":7,", 1));
+
         let own = r#" {"id":-3,"src":"n1","dest":"n2","body":[]}"#;
         let message = Message::parse(own.as_bytes()).expect("a message with a number of its own");
         assert_eq!(message.numbered(7), own.as_bytes());
@@ -262,6 +266,7 @@ mod tests {
             let error = Message::parse(line.as_bytes()).expect_err(line);
             assert!(error.starts_with(said), "{line}: {error}");
         }
+
         assert_eq!(Message::parse(b"\xff{}").expect_err("bytes"), "it is not UTF-8");
         let two = format!("{PLAIN}{PLAIN}");
         let error = Message::parse(two.as_bytes()).expect_err("two");
@@ -272,13 +277,16 @@ mod tests {
     #[test]
     fn an_address_means_one_of_those_that_there_are() {
         for (dest, meant) in [
+            // Maelstrom counts nodes from 0, and the harness from 1.
             ("n0", Addressee::Node(1)),
             ("n4", Addressee::Node(5)),
+            // There are only five nodes.
             ("n5", Addressee::Unknown),
             ("n01", Addressee::Unknown),
             ("n70000", Addressee::Unknown),
             ("", Addressee::Unknown),
             ("c", Addressee::Unknown),
+            // `c0` is the client that sends `init`.
             ("c0", Addressee::Initiator),
             ("c7", Addressee::Client(7, 2)),
             ("lin-kv", Addressee::Service),
@@ -286,6 +294,7 @@ mod tests {
         ] {
             assert_eq!(addressee(dest, 5), meant, "{dest}");
         }
+
         for node in 1..=5 {
             assert_eq!(addressee(&node_name(node), 5), Addressee::Node(node));
         }
@@ -311,6 +320,7 @@ mod tests {
             body[name] = value;
             body
         };
+
         for good in [
             with("read_ok", "value", json!(null)),
             head("write_ok"),
@@ -326,6 +336,7 @@ mod tests {
         ] {
             assert_eq!(check_answer(&good), Ok(()), "{good}");
         }
+
         for (bad, said) in [
             (json!("ok"), "its body is not an object"),
             (json!({"in_reply_to": 4}), "its body has no `type`"),

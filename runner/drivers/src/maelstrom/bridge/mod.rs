@@ -123,6 +123,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     let ready_pipe = args.ready_fd.map(take_descriptor).transpose()?;
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|e| bridge_failure("handle signals", &e))?;
+
     std::fs::create_dir_all(&args.data)
         .map_err(|e| bridge_failure("make the node's folder", &e))?;
     let peers = listen().await?;
@@ -130,11 +131,13 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     let address =
         |listener: &TcpListener| listener.local_addr().map_err(|e| bridge_failure("listen", &e));
     let addresses = NodeAddresses { peer: address(&peers)?, client: address(&clients)? };
+
     records::values::secrets::arguments::find(&args.arguments).make_known();
     ring::open();
     let router = Router::new(args.id.0, args.nodes, Log::to_stderr(&args.token));
     let Program { mut process, input, output } =
         Program::start(&args.bin, &args.arguments, &args.data)?;
+
     // `init` must be the first message to the node, so it is queued before any connection is
     // accepted.
     router.send_init();
@@ -154,6 +157,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     if let Some(services) = args.services {
         tasks.spawn(connections::connect_services(Arc::clone(&router), services));
     }
+
     router.log().begun();
     let mut reading = tokio::spawn(program::read(Arc::clone(&router), output));
     let serving = async {
@@ -165,12 +169,14 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
         // Never complete, so that the `select!` below keeps waiting on its other branches.
         std::future::pending::<Result<(), Failure>>().await
     };
+
     let ended = tokio::select! {
         _ = terminate.recv() => None,
         own_exit = process.ended() => Some(own_exit),
         Err(failure) = serving => return Err(failure),
     };
     let own_exit = await_end(ended, process, &mut terminate).await;
+
     // A child process of the program may keep the pipe open. Then it is unknown whether all output
     // was read.
     if let Ok(Ok(unfinished_line)) = timeout(SIGNAL_GRACE, &mut reading).await {
@@ -183,6 +189,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
         }
         router.log().ended();
     }
+
     match own_exit {
         Some(own_exit) => {
             Err(Failure::environment(format!("the node's program ended by itself ({own_exit})")))

@@ -63,6 +63,7 @@ impl Queue {
             let mut state = self.state.lock();
             state.bytes += line.len();
             state.lines.push_back((line, trace));
+
             let dropped_before = state.dropped;
             while state.lines.len() > MAX_MESSAGES
                 || (state.bytes > MAX_BYTES && state.lines.len() > 1)
@@ -74,11 +75,13 @@ impl Queue {
                 state.bytes -= oldest.len();
                 state.dropped += 1;
             }
+
             // Log the total only when it reaches another power of two.
             let has_reached_power_of_two =
                 dropped_before.checked_ilog2() != state.dropped.checked_ilog2();
             (state.dropped - dropped_before, has_reached_power_of_two.then_some(state.dropped))
         };
+
         self.log.dropped(newly_dropped);
         self.filled.notify_one();
         if let Some(dropped) = total_to_log {
@@ -122,11 +125,14 @@ mod tests {
         for number in 0..MAX_MESSAGES + 3 {
             queue.push(number.to_string().into_bytes());
         }
+
         // The log counts the dropped messages of all queues of a bridge together.
         let other = Queue::new("n3".to_owned(), std::sync::Arc::clone(&log));
         (0..=MAX_MESSAGES).for_each(|_| other.push(Vec::new()));
+
         assert_eq!(queue.try_take(), Some(b"3".to_vec()));
         assert_eq!(queue.try_take(), Some(b"4".to_vec()));
+
         log.ended();
         let said = said();
         let told: Vec<&str> = said.lines().collect();
@@ -144,9 +150,11 @@ mod tests {
             queue.push(vec![letter; half]);
         }
         assert_eq!(queue.try_take().map(|line| line[0]), Some(b'b'));
+
         queue.push(vec![b'd'; 2 * MAX_BYTES]);
         assert_eq!(queue.try_take().map(|line| line[0]), Some(b'd'));
         assert_eq!(queue.try_take(), None);
+
         queue.push(b"e".to_vec());
         assert_eq!(
             queue.try_take(),

@@ -55,6 +55,7 @@ impl MaelstromClient {
             return Err(UNREACHED.error("there is no such node"));
         };
         self.asked = Some(node);
+
         let open = self.connection.take().and_then(Connection::if_still_open);
         let mut connection = match open {
             Some(open) => open,
@@ -66,6 +67,7 @@ impl MaelstromClient {
                 }
             },
         };
+
         let message_id = REQUESTS.fetch_add(1, Relaxed);
         body["msg_id"] = json!(message_id);
         match timeout_at(end, connection.ask(&body, message_id)).await {

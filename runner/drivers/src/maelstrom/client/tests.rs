@@ -30,6 +30,7 @@ async fn play(stream: TcpStream, does: Does) {
     if matches!(does, Does::Nothing) {
         return std::future::pending().await;
     }
+
     stream.write_all(b"{\"client\":\"c1\"}\n").await.expect("a client");
     if let Does::InTurn(agrees, _) = does {
         let mut line = String::new();
@@ -37,6 +38,7 @@ async fn play(stream: TcpStream, does: Does) {
         assert_eq!(line, "topology\n", "before anything else");
         stream.write_all(format!("{agrees}\n").as_bytes()).await.expect("a client");
     }
+
     for turn in 0.. {
         let mut line = String::new();
         if stream.read_line(&mut line).await.expect("text") == 0 {
@@ -123,6 +125,7 @@ async fn neighbours_are_told_first_and_an_error_keeps_its_class() {
         ),
         Does::InTurn("it says no", &[]),
     ];
+
     let mut client = client(&SCRIPT).await;
     client.workload = WITH_TOPOLOGY;
     let asked = |f, value| Invocation { f, key: None, value };
@@ -138,6 +141,7 @@ async fn neighbours_are_told_first_and_an_error_keeps_its_class() {
             client.request(&invocation, DEADLINE).await.map_err(|error| (error.class, error.code)),
         );
     }
+
     assert_eq!(
         ends,
         [
@@ -148,6 +152,7 @@ async fn neighbours_are_told_first_and_an_error_keeps_its_class() {
             Err((Definite, "unspeakable")),
         ]
     );
+
     client.connection = None;
     let refused = client.request(&asked("read", Value::Null), DEADLINE).await;
     let refused = refused.expect_err("no neighbours, no question");

@@ -62,6 +62,7 @@ impl Store for Eventual {
         let mut draw = || usize::try_from(draw(REPLICAS)).unwrap_or(0);
         let (from, to) = (draw(), draw());
         self.replicate(from, to, size);
+
         let replica = &mut self.replicas[draw()];
         let current = replica.values.get(request.key()).map(|(_, value)| value);
         // As in Maelstrom, a `cas` never creates a key here.
@@ -74,6 +75,7 @@ impl Store for Eventual {
             }
             other => other.effect(current),
         };
+
         if let Some(value) = effect.put {
             let old_bytes = current.map_or(0, |current| entry_bytes(request.key(), current));
             if !size.replace(old_bytes, entry_bytes(request.key(), &value)) {
@@ -83,6 +85,7 @@ impl Store for Eventual {
             replica.clock += 1;
             self.differ.insert(request.key().to_owned());
         }
+
         effect.answer
     }
 }

@@ -104,11 +104,14 @@ mod tests {
         let ask_one = |number| {
             format!(r#"{{"src":"n1","dest":"lin-tso","body":{{"type":"ts","msg_id":{number}}}}}"#)
         };
+
         let answer = ask(&mut connection, &ask_one(7)).await;
         let body = json!({"type": "ts_ok", "ts": 0, "in_reply_to": 7});
         assert_eq!(answer, json!({"src": "lin-tso", "dest": "n1", "body": body}));
+
         let asked = ask_one(8).replace("n1", "n2");
         assert_eq!(ask(&mut two, &asked).await["body"]["ts"], json!(1));
+
         drop(companion);
         let mut rest = String::new();
         assert_eq!(connection.read_line(&mut rest).await.unwrap_or(0), 0, "it is gone: {rest}");

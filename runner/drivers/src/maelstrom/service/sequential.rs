@@ -69,6 +69,7 @@ impl Store for Sequential {
             }
             self.last_used.insert(node.to_owned(), 0);
         }
+
         let oldest_allowed = self.last_used.get(node).copied().unwrap_or(0).max(self.oldest());
         let picked_state = oldest_allowed + draw(self.newest - oldest_allowed + 1);
         let held = self.at(picked_state, request.key());
@@ -78,6 +79,7 @@ impl Store for Sequential {
             self.last_used.insert(node.to_owned(), picked_state);
             return effect.answer;
         }
+
         // An old state cannot change, so the request is executed again on the newest one.
         let held = self.at(self.newest, request.key());
         let effect = request.effect(held);

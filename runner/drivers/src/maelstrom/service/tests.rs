@@ -37,17 +37,22 @@ fn shows(value: u64) -> Value {
 fn a_linearizable_store_has_one_state_and_maelstroms_errors() {
     let mut services = Services::new(1);
     let mut ask = |body| ask(&mut services, "n1", "lin-kv", body);
+
+    // Maelstrom's codes: 10 is `not-supported`, 20 `key-does-not-exist` and 22 `precondition-failed`.
     assert_eq!(ask(read("x")), json!(20));
     assert_eq!(ask(cas("x", 0, 1)), json!(20));
+
     let mut create = cas("x", 0, 1);
     create["create_if_not_exists"] = json!(true);
     assert_eq!(ask(create.clone()), json!({"type": "cas_ok"}));
     assert_eq!(ask(create), json!(22), "it is there now");
+
     assert_eq!(ask(cas("x", 1, 2)), json!({"type": "cas_ok"}));
     assert_eq!(ask(read("x")), shows(2));
     assert_eq!(ask(write("x", 9)), json!({"type": "write_ok"}));
     assert_eq!(ask(read("x")), shows(9));
     assert_eq!(ask(json!({"type": "add", "key": "x"})), json!(10));
+
     // Keys and values can be any JSON value. A list is a different key from the text of that list.
     let list = json!({"type": "write", "key": [1, "a"], "value": {"b": null}});
     assert_eq!(ask(list), json!({"type": "write_ok"}));
@@ -87,6 +92,7 @@ fn a_sequential_store_shows_each_node_a_past_that_only_moves_on() {
             }
             assert_eq!(ask(&mut services, "n1", "seq-kv", read("x")), shows(value), "its own");
         }
+
         assert!(stale > 50, "seed {seed}: only {stale} reads were stale");
         ask(&mut services, "n2", "seq-kv", write("y", 1));
         assert_eq!(ask(&mut services, "n2", "seq-kv", read("x")), shows(200), "after a write");
@@ -173,15 +179,19 @@ fn what_they_keep_is_bounded_and_not_what_passes() {
         // `seq-kv` stores the last 32 states and the one being replaced. `lww-kv` stores one value
         // in each of its two replicas.
         assert!(filled.iter().all(|bytes| *bytes < 34 * 101_000), "{service}: {filled:?}");
+
         let before = services.size.bytes;
         services.size.bytes = MAX_STORE_BYTES;
         let refused =
             ask(&mut services, "n1", service, json!({"type": "write", "key": "y", "value": 1}));
+        // 11 is `temporarily-unavailable`.
         assert_eq!(refused, json!(11), "{service}");
         assert_eq!(ask(&mut services, "n1", service, read("y")), json!(20), "nothing was done");
+
         services.size.bytes = before;
         assert_eq!(ask(&mut services, "n1", service, write("y", 1)), json!({"type": "write_ok"}));
     }
+
     let mut services = Services::new(1);
     ask(&mut services, "n1", "lin-kv", write("x", 1));
     services.size.bytes = MAX_STORE_BYTES;

@@ -104,6 +104,7 @@ impl PostgresClient {
         let time_left = || end.saturating_duration_since(Instant::now());
         let routed = within(time_left(), self.route(transaction.writes())).await;
         let mut session = routed.map_err(|error| before_commit(&error))?;
+
         let statements = async {
             let execute = transaction.execute(&mut session.sql, self.isolation);
             if !self.varies_requests {
@@ -116,6 +117,7 @@ impl PostgresClient {
             Ok(answer)
         };
         let executed = within(time_left(), statements).await;
+
         let mut is_transaction_closed = true;
         let outcome = match executed {
             Ok(answer) => match within(time_left(), session.sql.commit()).await {
@@ -129,6 +131,7 @@ impl PostgresClient {
                 Err(before_commit(&error))
             }
         };
+
         // The session is kept after a success, a conflict or a lack of funds. Any other error may be due to the session.
         match outcome.as_ref().map_err(|error| error.code) {
             Ok(_) | Err(CONFLICT | INSUFFICIENT_FUNDS) if is_transaction_closed => {

@@ -122,19 +122,26 @@ async fn perform(client: &mut PostgresClient, steps: &str) -> String {
 async fn the_answers_to_a_write_and_its_commit_decide_the_outcome() {
     let unconfirmed = "Indefinite commit-unconfirmed";
     for (part, answer, expected) in [
+        // An answer lists messages by their types: N is a notice, C a completed command and E an error.
         ("commit", "N C01000|Mthe disk is nearly full; C COMMIT", "ok"),
         ("commit", "C ROLLBACK", "Definite not-applied"),
+        // A serialization failure has certainly rolled the transaction back.
         ("commit", "E C40001", "Definite conflict"),
+        // After any other error or an unknown tag, the commit may have happened.
         ("commit", "E C40003", unconfirmed),
         ("commit", "E C57P01", unconfirmed),
         ("commit", "E C58030", unconfirmed),
         ("commit", "C QUEUED", unconfirmed),
+        // The wait for the replicas was cancelled, in whatever language the server says so.
         ("commit", "N C01000|Mcanceling wait for synchronous replication; C COMMIT", unconfirmed),
         ("commit", "N C01000|Mannulation|RSyncRepWaitForLSN; C COMMIT", unconfirmed),
         ("commit", "N C01000|Mstorniere Warten auf synchrone Replikation; C COMMIT", unconfirmed),
+        // The server warns that no transaction was in progress.
         ("commit", "N C25P01; C COMMIT", unconfirmed),
+        // An error before the commit is definite.
         ("insert", "E C57P01", "Definite server-error"),
         ("insert", "C INSERT 0 0", "Definite not-applied"),
+        // The session has left its transaction, so the insert may have been committed by itself.
         ("insert", "C INSERT 0 1; Z I", unconfirmed),
     ] {
         let server = Server::start().await;
@@ -189,6 +196,7 @@ async fn a_user_needs_only_the_schema_and_leaves_nothing_in_the_session() {
     for refused in ["deadlock_timeout", "create schema", "drop schema", "cascade"] {
         server.answer(refused, "E C42501");
     }
+
     let login = Login::superuser("");
     let mut sql = Connection::open(server.address, &login).await.unwrap();
     tables::create(&mut sql, &login).await.unwrap();
@@ -207,7 +215,9 @@ async fn a_request_is_rejected_only_for_its_content() {
     let request = Invocation::on_key("request", "o1", serde_json::json!({ "command": "vacuum" }));
     for (answer, outcome) in [
         ("C VACUUM", Ok(Value::Null)),
+        // A missing table is due to the request.
         ("E C42P01|Mno table", Ok(api::rejected("no table"))),
+        // A shutdown or a cancelled wait for replicas says nothing about the request.
         ("E C57P01|Mshutdown", Err(ErrorClass::Indefinite)),
         ("N RSyncRepWaitForLSN; C VACUUM", Err(ErrorClass::Indefinite)),
     ] {

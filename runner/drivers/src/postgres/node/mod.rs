@@ -146,6 +146,7 @@ impl<'a> PostgresNode<'a> {
                 self.copy_database(FIRST_PRIMARY).await?;
             }
         }
+
         let address = self.addresses[&self.args.id];
         let mut ready_pipe = Some(format!("/proc/self/fd/{}", self.args.ready_fd));
         loop {
@@ -159,6 +160,7 @@ impl<'a> PostgresNode<'a> {
             ));
             args.extend(self.args.arguments.iter().cloned());
             let process = server.insert(self.sandbox.spawn(&self.args.bin, &args)?);
+
             let serve = async {
                 self.await_server(self.args.id).await;
                 if let Some(pipe) = ready_pipe.take() {
@@ -171,6 +173,7 @@ impl<'a> PostgresNode<'a> {
                 ended = succeeds("the server", process) => return ended,
                 new_primary = serve => new_primary?,
             };
+
             stop(server).await?;
             // A fault may break the copy. The old database then starts again, and the next poll repeats the attempt.
             let _ = timeout(STEP_LIMIT, self.copy_database(new_primary)).await;
@@ -232,6 +235,7 @@ impl<'a> PostgresNode<'a> {
         if !self.args.failover {
             return std::future::pending().await;
         }
+
         let mut probes: Vec<_> =
             self.addresses.keys().map(|node| (*node, self.probe(*node))).collect();
         let mut polls_without_primary = 0;
@@ -243,11 +247,13 @@ impl<'a> PostgresNode<'a> {
                     seen.insert(*node, status);
                 }
             }
+
             match failover::decide(self.args.id, source, &seen, probes.len()) {
                 Some(RoleChange::Follow(primary)) => return primary,
                 Some(RoleChange::Promote) => polls_without_primary += 1,
                 None => polls_without_primary = 0,
             }
+
             if polls_without_primary >= POLLS_BEFORE_PROMOTION {
                 let login = Login::superuser(&self.password);
                 let open = Connection::open(self.addresses[&self.args.id], &login);

@@ -109,11 +109,13 @@ impl ReferenceClient {
         if self.has_shards {
             keys::spread_request(&mut operation);
         }
+
         let mut retry_timer = RetryTimer::until(self.deadline);
         let is_write = !only_reads(&operation);
         let mut request =
             Request { forward: self.forward, operation: Some(operation), ..Request::default() };
         let may_retry = self.retries_writes || !is_write;
+
         if is_write {
             let session = self.next_sequence(&mut retry_timer).await?;
             request.session = session.id;
@@ -122,6 +124,7 @@ impl ReferenceClient {
             // so the cluster may forget the answers to all earlier operations.
             request.acknowledged = session.sequence - 1;
         }
+
         let mut attempt_log = AttemptLog::default();
         // The first attempt is made even if no time is left.
         let mut guaranteed_time = Some(SHORTEST_ATTEMPT);
@@ -131,6 +134,7 @@ impl ReferenceClient {
             request.deadline_ms = milliseconds(limit);
             let attempt = self.send(EXECUTE, request.clone(), limit).await.and_then(&convert);
             let error = attempt.as_ref().err().cloned();
+
             if let OperationState::Over(outcome) = attempt_log.record(attempt) {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
                     self.session = None;
@@ -143,6 +147,7 @@ impl ReferenceClient {
                 }
                 return outcome;
             }
+
             let Some(error) = error else { continue };
             if !may_retry {
                 self.choose_target(&error);
@@ -150,6 +155,7 @@ impl ReferenceClient {
             }
             self.recover(&error, &mut retry_timer).await;
         }
+
         Err(attempt_log.final_error())
     }
 
@@ -190,6 +196,7 @@ impl ReferenceClient {
                 }
             }
         }
+
         let session = self.session.as_mut().expect("the loop above leaves one");
         session.sequence += 1;
         Ok(*session)
@@ -260,6 +267,7 @@ impl ReferenceClient {
                 }
             }
         };
+
         self.asked = watch.node;
         let batch = watch.next(limit).await?;
         self.watch = Some(watch);

@@ -52,12 +52,14 @@ impl Store for ReferenceClient {
             otherwise: Vec::new(),
             consistency: self.consistency.into(),
         };
+
         Box::pin(async move {
             let result =
                 self.ask(Operation::Transaction(transaction), expect!(Transaction)).await?;
             if !result.succeeded {
                 return Ok(None);
             }
+
             let mut reads = Vec::new();
             for (step, done) in steps.iter().zip(result.results) {
                 if let StoreStep::Read(key) = step

@@ -36,6 +36,7 @@ impl OpenWatch {
     pub(super) async fn next(&mut self, limit: Duration) -> Result<WatchBatch, AttemptError> {
         let mut batch = WatchBatch { through: self.from.saturating_sub(1), changes: Vec::new() };
         for count in 0..RESPONSES_MAX {
+            // After the first response, take only those that have already arrived.
             let wait = if count == 0 { limit } else { Duration::ZERO };
             let response = match timeout(wait, self.stream.message()).await {
                 Ok(response) => response.map_err(|status| of_status(&status))?,
@@ -49,12 +50,14 @@ impl OpenWatch {
             if let Some(error) = response.error {
                 return Err(of_error(error));
             }
+
             batch.through = batch.through.max(response.revision);
             for change in response.changes {
                 let value = change.value.unwrap_or_default();
                 batch.changes.push(entry(&change.key, &value, change.revision, change.created));
             }
         }
+
         self.from = batch.through.saturating_add(1);
         Ok(batch)
     }

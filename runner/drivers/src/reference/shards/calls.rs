@@ -123,6 +123,7 @@ fn node_shards(response: ListShardsResponse) -> NodeShards {
             shard.nodes.iter().filter_map(|id| node_id(*id)).collect(),
         )
     };
+
     let replica = |replica: &ReplicaStatus| ReplicaReport {
         group: replica.group,
         leads: replica.leads,
@@ -136,6 +137,7 @@ fn node_shards(response: ListShardsResponse) -> NodeShards {
         digest: replica.digest,
         busy_since: None,
     };
+
     let in_transit = response.handover.and_then(|handover| handover.target.as_ref().map(shard));
     NodeShards {
         map: ShardMap::new(
@@ -161,6 +163,7 @@ mod tests {
             };
             outcome(HandoverResponse { error: Some(error), ..Default::default() }).unwrap_err()
         };
+
         let definite = ErrorCode::DefinitelyNotApplied;
         assert!(matches!(of(definite, Reason::InvalidChange), HandoverError::Refused(_)));
         assert!(matches!(of(definite, Reason::ChangePending), HandoverError::Busy(_)));

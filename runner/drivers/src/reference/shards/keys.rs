@@ -91,16 +91,20 @@ mod tests {
         let keys = (0..40).flat_map(|set| (0..9).map(move |element| format!("k{set}/{element}")));
         let mut all: Vec<Bytes> = keys.map(|key| stored(&key)).collect();
         all.sort();
+
+        // `k1` is also a prefix of `k10` to `k19`, so it has the nine keys of eleven sets.
         for (prefix, count) in [("k1/", 9), ("k1", 99)] {
             let range = proto::Range { start: prefix.into(), ..proto::Range::default() };
             let mut request = Operation::Range(range);
             spread_request(&mut request);
             let Operation::Range(proto::Range { start, end, .. }) = request else { panic!() };
+
             let mut result = proto::RangeResult::default();
             for key in all.iter().filter(|key| **key >= start && (end.is_empty() || **key < end)) {
                 result.entries.push(Default::default());
                 result.entries.last_mut().unwrap().key = key.clone();
             }
+
             gather(&mut result, prefix);
             assert!(result.entries.is_sorted_by_key(|entry| &entry.key));
             assert_eq!((result.entries.len(), &result.entries[0].key[..]), (count, &b"k1/0"[..]));

@@ -151,6 +151,7 @@ impl Simulation {
     pub fn complete(&self, Layers { relays, shards }: Layers) -> Result<Layers, Failure> {
         let needs_shards = self.bugs()?.layers().any(is_in_shards);
         let shards = shards.or(needs_shards.then_some(SHARDS_OF_BUGS));
+
         // The leader and at least one follower are not relays.
         let max_relays = self.nodes.max(3) - 2;
         let (text, hint) = match (relays, shards, &self.bug) {
@@ -215,6 +216,7 @@ impl Simulation {
             let hint = format!("real processes have it: `harness hunt --bugs {name}`");
             return Err(Failure::usage(text).hint(hint));
         }
+
         let (real_file, hint) = match self.bugs()?.iter().next() {
             // Simulated clients use plain keys and locks. This bug needs another workload.
             Some(bug) if !bug.needs().locks && !super::workloads_for(bug).is_empty() => {
@@ -235,6 +237,7 @@ impl Simulation {
             ),
             _ => return Ok(()),
         };
+
         Err(Failure::usage(format!(
             "`{name}` is in the code of {real_file}, which no simulated node has: nothing would be found"
         ))
@@ -288,6 +291,7 @@ fn episode_with_shards(plan: &shard_simulator::Plan) -> Result<Episode, Failure>
             Duration::from_micros(violation.time),
         )
     });
+
     let count = |event| outcome.counts.get(event).copied().unwrap_or(0);
     let faults = vec![
         ("crash", count("crashes")),
@@ -366,6 +370,7 @@ fn translate_event(index: u64, event: &ClientEvent) -> Event {
         Call::Cas { from, to, .. } => ("cas", json!([from, to])),
         Call::Delete { .. } => ("delete", Value::Null),
     };
+
     Event {
         index,
         time: Nanos(event.time.saturating_mul(1000)),

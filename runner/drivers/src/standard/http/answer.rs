@@ -72,6 +72,7 @@ impl AnswerRules {
         if let Some(error) = meaning.and_then(|meaning| self.overlooked_error(f, meaning, answer)) {
             return Reply::Error(error);
         }
+
         match meaning {
             None if self.is_unreadable_success(answer) => {
                 Reply::Error(self.without_value(f, answer))
@@ -133,6 +134,7 @@ impl AnswerRules {
                 return Err(why.clone());
             }
         }
+
         match answer
             .overwritten
             .iter()
@@ -158,6 +160,7 @@ impl AnswerRules {
         if is_rejection || meaning.is_refusal() {
             return None;
         }
+
         let fields = error_fields::find(answer);
         let (matching, others): (Vec<&Rule>, Vec<&Rule>) = self.rules.iter().partition(|rule| {
             rule.meaning == meaning && rule.condition.holds(answer) == Some(true)
@@ -165,10 +168,12 @@ impl AnswerRules {
         let is_in = |rules: &[&Rule], field: &ErrorField<'_>| {
             rules.iter().any(|rule| rule.condition.mentions(&field.pointer))
         };
+
         let mut overlooked = Vec::from_iter(&fields);
         overlooked.retain(|field| !is_in(&matching, field) && !self.is_in_value(f, field, answer));
         let field = overlooked.iter().find(|field| !field.is_flag()).or(overlooked.first())?;
         let doubt = format!("`{}` of the answer looks like an error", field.pointer);
+
         // A server may also call it an error that a key is missing, or that it holds another value.
         let explains = |field: &ErrorField<'_>| {
             !field.is_flag() && (field.is_about_data() || is_in(&matching, field))
@@ -177,10 +182,12 @@ impl AnswerRules {
             exchanges::remark(&format!("{doubt}, which the file does not explain"));
             return None;
         }
+
         let may_be_missing = field.is_flag() && ["delete", "remove"].contains(&f);
         if may_be_missing || fields.iter().any(|field| is_in(&others, field)) {
             return Some(unknown(answer.code(), format!("{doubt}; {}", answer.quoted())));
         }
+
         let remedy = "say under `ok`, `refused`, `missing` or `mismatch` what that field means";
         Some(client_limit(format!("{doubt}; {remedy}; {}", answer.quoted())))
     }

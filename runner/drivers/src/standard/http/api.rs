@@ -157,10 +157,12 @@ impl Kind {
             None => r#"{ method = "GET", path = "/lists/{object}", missing = 404 }"#,
         };
         let read = table.require(api::READ, example)?;
+
         let kept = requests(table).filter_map(|request| request.get(KEEP));
         let kept_names =
             Vec::from_iter(kept.flat_map(|keep| &keep.children).map(|part| part.name.clone()));
         let parse = |key, keys| Endpoint::parse(key, keys, &kept_names, settings, protos);
+
         let mut reads = Vec::new();
         if read.children.iter().any(|part| part.get("method").is_some()) {
             for part in &read.children {
@@ -169,6 +171,7 @@ impl Kind {
         } else {
             reads.push((None, parse(read, READ_KEYS)?));
         }
+
         let mut by_name = BTreeMap::new();
         for key in requests(table) {
             by_name.insert(key.name.clone(), parse(key, REQUEST_KEYS)?);
@@ -229,10 +232,12 @@ impl Endpoint {
         protos: Option<&Protos>,
     ) -> Result<Self, String> {
         table.allow(&[request::keys(protos), keys].concat())?;
+
         // A name such as `delete` does not have the meaning that it has in other workloads.
         let mut table = table.clone();
         table.name.clear();
         let template = RequestTemplate::parse(&table, settings, protos)?;
+
         let names_object =
             |name: &str| name == OBJECT || kept_names.iter().any(|kept| kept == name);
         let is_known = |name: &str| {
@@ -244,12 +249,14 @@ impl Endpoint {
             let known = "there are {object}, {client}, {id}, the names under `args` and `keep`, the login and the variables";
             return Err(table.wrong(&format!("unknown name `{{{name}}}`; {known}")));
         }
+
         let pools = table.value["args"].to_string();
         if !template.fields().any(names_object) && !pools.contains("{object}") {
             return Err(
                 table.wrong("it must concern one object; put `{object}` into its path or body")
             );
         }
+
         let needs_sorting = match table.get("sort") {
             Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
             None => false,
@@ -291,9 +298,11 @@ impl Endpoint {
             Ok(request) => request,
             Err(why) => return Ok(Reply::Error(client_limit(why))),
         };
+
         let shown = self.template.shown_headers();
         let command = describe_request(&request, &shown);
         let answer = connection.ask(request, &shown).await?;
+
         let mut result = match self.rules.reply_to_change(&answer) {
             // The server may give the ids of a dropped object to a new one.
             Reply::Done(_) if call.value["name"] == "drop" => {
@@ -316,6 +325,7 @@ impl Endpoint {
             Reply::Mismatch => api::rejected(answer.code()),
             other => return Ok(other),
         };
+
         result["command"] = json!(records::values::secrets::masked(command.trim_end()));
         Ok(Reply::Done(result))
     }
@@ -334,11 +344,13 @@ impl Endpoint {
             Err(why) if why == TOO_LONG => return Ok(Reply::Error(unknown(api::TOO_LARGE, why))),
             answered => answered?,
         };
+
         let is_unset =
             self.template.fields().any(|name| fields.get(name).is_some_and(|value| value == UNSET));
         if is_unset && matches!(self.rules.reply_to_change(&answer), Reply::Mismatch) {
             return Ok(Reply::Missing);
         }
+
         let not_json = || Reply::Error(unknown(api::NOT_JSON, answer.quoted()));
         // As a `read`, a state would have its texts turned into numbers.
         Ok(match self.rules.reply("state", &answer) {

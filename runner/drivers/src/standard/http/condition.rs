@@ -75,14 +75,17 @@ impl Condition {
         if !key.value.is_object() {
             return parse_status(key).map(Self::of_status);
         }
+
         let mut known = KEYS.to_vec();
         let is_redirect = ["redirect", "unknown_redirect"].contains(&key.name.as_str());
         known.extend(is_redirect.then_some(HINT_KEY));
         key.allow(&known)?;
+
         let mut fields = Vec::from_iter(comparison(key, message)?);
         for name in ["has", "lacks"] {
             fields.extend(key.get(name).map(|key| presence(key, message)).transpose()?);
         }
+
         let needs_message = message.is_some() && !fields.is_empty();
         let example = if message.is_some() { "\"NOT_FOUND\"" } else { "200" };
         let status = match key.get("status") {
@@ -92,6 +95,7 @@ impl Condition {
         if needs_message && status != ServerAnswer::GRPC_OK {
             return Err(key.wrong("only the status OK comes with fields; use `contains`"));
         }
+
         let contains = key.get("contains").map(ClientKey::text).transpose()?.map(str::to_owned);
         Ok(Self { status, contains, fields })
     }
@@ -169,6 +173,7 @@ fn comparison(
         (Some(equals), None, _) => equals,
         _ => return Err(table.wrong("write `at` with either `equals` or `equals_at`")),
     };
+
     let at = at.unwrap_or_default();
     let mut value = equals.value.clone();
     history::normalize_numbers(&mut value);

@@ -154,6 +154,7 @@ mod tests {
             (json!("key not found"), true),
             (json!(404), true),
             (json!("unexpected EOF"), false),
+            // A shard belongs to the server, and not to the data.
             (json!("shard not found"), false),
         ] {
             assert_eq!(
@@ -167,9 +168,11 @@ mod tests {
     #[test]
     fn a_field_is_an_error_by_its_name_and_its_value() {
         for (json, expected) in [
+            // Fields that are empty or report a success are no errors, whatever their names.
             (json!({"success": true, "error": "", "err": "OK", "errors": [], "stderr": "x"}), ""),
             (json!({"error": {"code": "ERROR_CODE_UNSPECIFIED"}, "error_count": 3}), ""),
             (json!({"status": "CREATED", "code": 200, "found": false, "result": 7}), ""),
+            // Each remaining answer has one field that reports an error.
             (json!({"isSuccess": false}), "/isSuccess"),
             (json!({"errMsg": "太忙"}), "/errMsg"),
             (json!({"region_error": {}}), "/region_error"),

@@ -109,12 +109,14 @@ fn parse_operations(
     }
     general.extend(rules::general_keys(table).map(|key| key.name.as_str()));
     general.extend(probe::table(table).map(|probe| probe.name.as_str()));
+
     let known = [&general[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
     for key in &table.children {
         if general.contains(&key.name.as_str()) || Some(key) == api::table(table) {
             continue;
         }
+
         // The functions of a model may resemble any key, as `refund` resembles `refused`.
         // So a request counts as a typo only if at most one key is unknown, and it resembles a missing
         // `read` or `write`. An unknown key without `method` and `path` is no request.
@@ -128,9 +130,11 @@ fn parse_operations(
         if is_misspelt {
             return Err(key.unknown(&known));
         }
+
         // A profile names its operations for as long as the process runs.
         operations.insert(&*key.name.clone().leak(), parse_operation(key, settings, protos)?);
     }
+
     Ok(operations)
 }
 
@@ -351,10 +355,12 @@ impl Transport for Operations {
         {
             return api.send(connection, &self.connector, call).await;
         }
+
         let Some((template, rules)) = self.by_name.get(call.f) else {
             let why = "the file does not describe it";
             return Ok(Reply::Error(ClientError::definite("unsupported", why)));
         };
+
         let version = match &self.versions {
             Some(versions) if call.f == "cas" => match versions.expected_by(call) {
                 Ok(version) => version,
@@ -362,10 +368,12 @@ impl Transport for Operations {
             },
             _ => Version::new(),
         };
+
         let answer = match template.fill(call, &version) {
             Ok(request) => connection.ask(request, &self.shown).await?,
             Err(why) => return Ok(Reply::Error(client_limit(why))),
         };
+
         let reply = rules.reply(call.f, &answer);
         if let (Some(versions), "read", Reply::Done(value)) = (&self.versions, call.f, &reply)
             && let Err(error) = versions.remember(call, value, &answer)

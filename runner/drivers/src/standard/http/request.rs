@@ -167,6 +167,7 @@ fn placeholder(
         "database" => settings.text(name)?,
         _ => None,
     };
+
     let field = Part::Field { name: name.to_owned(), is_base64, escape };
     let known_fields = fields.unwrap_or(&["key", "value"]);
     if known_fields.contains(&name) || is_declared(name, operation) {
@@ -178,10 +179,12 @@ fn placeholder(
     if let Some(text) = settings.variables.get(written) {
         return Ok(Part::Text(text.clone()));
     }
+
     let may_be_other_field = fields.is_none() && !name.contains(':');
     if may_be_other_field || [CLIENT, NUMBER, DENSE_NUMBER].contains(&name) {
         return Ok(field);
     }
+
     Err(key.wrong(&format!(
         "unknown name `{{{written}}}`; here there are {{{}}}, {{client}}, {{id}}, also as in {{key:base64}}, the login and the variables",
         known_fields.join("}, {")

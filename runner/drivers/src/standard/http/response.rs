@@ -90,6 +90,7 @@ impl ServerAnswer {
             Some(codings) => codings.ends_with("chunked"),
             None => head.headers.contains_key(CONTENT_LENGTH),
         };
+
         let coding = header(CONTENT_ENCODING).unwrap_or_default();
         let may_be_cut = !has_length && ["gzip", "x-gzip", "deflate"].contains(&coding.as_str());
         let (text, unreadable) = match unpack(&coding, body, ANSWER_LIMIT_BYTES) {
@@ -97,9 +98,11 @@ impl ServerAnswer {
             Err(why) if why == TOO_LONG => return Err(why),
             Err(why) => (None, (!may_be_cut).then_some(why)),
         };
+
         // Without a length, a number that was cut short would still parse. All other JSON shows where it ends.
         let complete = text.as_ref().filter(|text| has_length || !text.ends_with(char::is_numeric));
         let json = complete.and_then(|text| history::parse_value(text).ok());
+
         let location =
             head.headers.get(LOCATION).and_then(|uri| Uri::try_from(uri.as_bytes()).ok());
         let location = location.and_then(|uri| Some(uri.host()?.to_owned()));

@@ -151,13 +151,16 @@ pub(super) fn parse_rules(
     general: &ClientKey,
     message: Option<&MessageDescriptor>,
 ) -> Result<Vec<Rule>, String> {
+    // Each lookup returns the key, and whether it is a general one.
     let own = |name: &str| (table.get(name), false);
     let inherited = |name: &str| {
         let applies = applies_to(purpose, table, name);
         (general_keys(general).find(|key| applies && key.name == name), true)
     };
+
     let mut rules: Vec<Rule> = Vec::new();
     let mut has_ok = table.get("ok").is_some();
+    // If two entries have the same condition, the earlier row wins.
     for ((key, is_general), meaning) in [
         (own("unknown_redirect"), Meaning::UnknownRedirect),
         (own("redirect"), Meaning::Redirect),
@@ -185,6 +188,7 @@ pub(super) fn parse_rules(
             }
         }
     }
+
     if !has_ok {
         let statuses = if message.is_some() { &[ServerAnswer::GRPC_OK][..] } else { &OK_STATUSES };
         let ok = |status: &u16| Rule::new(Condition::of_status(*status), Meaning::Ok);

@@ -116,6 +116,7 @@ async fn try_login(
 ) -> Result<(), SetUpError> {
     // An earlier run may have had other servers at these addresses.
     *commands.servers.lock() = KnownServers::default();
+
     let may_have_replicas = nodes.len() > 1;
     for (node, address) in nodes {
         let session = timeout(LOGIN_LIMIT, commands.connect(address)).await;
@@ -130,6 +131,7 @@ async fn try_login(
             };
             SetUpError { why: format!("{node}: {why}{advice}"), is_final }
         })?;
+
         if session.is_role_forbidden && may_have_replicas {
             let why = format!(
                 "{node}: the user may not call `ROLE`, which tells a replica from a master; allow it with `+role`"
@@ -242,6 +244,7 @@ impl Commands {
             role: ServerRole::Master,
             is_role_forbidden: false,
         };
+
         let known = self.servers.lock().queries.get(&address).copied();
         // A new server gets every query. A known one begins with the query that worked before, or gets none if none did.
         let first_query = known.unwrap_or(Some(RoleQuery::Role));
@@ -258,10 +261,12 @@ impl Commands {
                 }
                 session.is_role_forbidden |= has_code(&answers[0], "NOPERM");
             }
+
             // Some proxies close the connection on a command that they do not know, with or without an error.
             drop(session.connection);
             session.connection = self.greet(address).await?;
         }
+
         // No query has worked. A new server is recorded as having none, and counts as a master.
         let has_named_role = self.servers.lock().queries.entry(address).or_default().is_some();
         if has_named_role {
@@ -328,10 +333,12 @@ impl Commands {
             commands.extend(call.is_key_moving.then(|| command(&["ASKING"])));
             commands.push(command(&["SET", &marker, "1"]));
         }
+
         // `WAIT` must end before the attempt does, and would take 0 to mean no limit.
         let limit_ms = (call.limit / 2).as_millis().max(1).to_string();
         commands.push(command(&["WAIT", &self.replicas.to_string(), &limit_ms]));
         let answers = connection.ask(&commands).await?;
+
         let why = match (answers.iter().find_map(error_of), answers.last()) {
             (None, Some(Frame::Integer(count))) if *count >= self.replicas.into() => {
                 return Ok(None);
@@ -368,12 +375,14 @@ impl Transport for Commands {
             (api::NAME, api::READ, Some(object)) => return read_state(session, object).await,
             _ => {}
         }
+
         let Some(operation) = operation(call) else {
             return Ok(Reply::Error(ClientError::definite("unsupported", "it has no command")));
         };
         if let ServerRole::Replica(master) = &session.role {
             return Ok(Reply::Redirect { to: master.clone(), is_key_moving: false });
         }
+
         let operation = self.spell(session, call, operation).await?;
         let commands = if call.is_key_moving {
             vec![command(&["ASKING"]), operation]
@@ -385,11 +394,13 @@ impl Transport for Commands {
             // A server also lists the commands that this user may not call.
             self.servers.lock().spellings.insert(session.address, Vec::new());
         }
+
         let role = match session.query {
             Some(_) => session.role.clone(),
             None => self.infer_role(session.address, call.f, &answer),
         };
         let reply = reply(call.f, &role, &answer);
+
         if self.replicas == 0 || !matches!(reply, Reply::Done(_) | Reply::Mismatch) {
             return Ok(reply);
         }

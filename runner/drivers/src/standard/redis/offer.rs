@@ -51,11 +51,13 @@ fn kinds(usages: &[Usage]) -> Value {
     // The pools are the same in every run. The workload draws from them with the seed of the run.
     let random = &mut Random::new(0, 0);
     let of_group = |group| usages.iter().filter(move |usage| usage.group == group);
+
     let mut generic = Vec::new();
     for usage in of_group(GENERIC).cycle().take(4 * SPELLINGS) {
         let words = usage.arguments.iter().flat_map(|argument| argument.draw(usage, 1, random));
         generic.push(format!("{} {}", usage.name, Vec::from_iter(words).join(" ")));
     }
+
     let drop = json!({ "command": format!("DEL {}", keys("{object}").join(" ")) });
     let mut kinds = json!({});
     for (group, weight, creators) in KINDS {
@@ -67,6 +69,7 @@ fn kinds(usages: &[Usage]) -> Value {
         if requests.is_empty() {
             continue;
         }
+
         if !generic.is_empty() {
             requests
                 .insert(GENERIC.into(), json!({ "command": "{all}", "args": { "all": generic } }));
@@ -74,6 +77,7 @@ fn kinds(usages: &[Usage]) -> Value {
         kinds[group] =
             json!({ "weight": weight, "requests": requests, "drop": drop, "ignore": IGNORED });
     }
+
     kinds
 }
 
@@ -226,13 +230,16 @@ mod tests {
         let key = json!(["name", "key", "type", "key"]);
         let database = json!(["name", "destination-db", "flags", ["optional"]]);
         let docs = [
+            // The argument for another database is optional, and is left out.
             ("copy", json!(["group", "list", "arguments", [key, database]])),
+            // No other command is offered: it needs another database, blocks, has no key, is internal or runs a script.
             ("move", json!(["group", "list", "arguments", [key, ["name", "db"]]])),
             ("blpop", json!(["group", "list", "arguments", [key, ["name", "timeout"]]])),
             ("keyless", json!(["group", "list"])),
             ("internal", json!(["group", "list", "arguments", [key], "summary", "internal"])),
             ("eval", json!(["group", "scripting", "arguments", [key]])),
         ];
+
         let offer =
             kinds(&Vec::from_iter(docs.iter().filter_map(|(name, doc)| Usage::parse(name, doc))));
         assert!(workloads::api::Offer::parse(&offer).is_ok());

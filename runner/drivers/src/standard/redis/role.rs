@@ -124,6 +124,7 @@ mod tests {
             Frame::Array(vec![text("slave"), text("n1"), port, text(link), Frame::Integer(offset)])
         };
         let info = text("role:slave\r\nmaster_link_status:down\r\nslave_repl_offset:7\r\n");
+
         for (query, answer, expected) in [
             (RoleQuery::Role, replica("connected", 9), (Role::Follower, 9)),
             (RoleQuery::Role, replica("connect", -1), (Role::Candidate, 0)),

@@ -223,6 +223,7 @@ impl<T: Transport> RoutingClient<T> {
             Route::Node(node) => Some(node),
             Route::Leader => nodes.nth(settings.first % nodes.len().max(1)),
         };
+
         Self {
             transport: Arc::clone(transport),
             settings: settings.clone(),
@@ -249,6 +250,7 @@ impl<T: Transport> RoutingClient<T> {
         let id = RequestId::of_new_client();
         let mut call = Call::new(&self.settings, &fields, &id);
         let end = Instant::now() + time_limit;
+
         let write = self.begin_write(&call);
         let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
             self.read_and_swap(&mut call, write.as_deref(), end).await?
@@ -258,6 +260,7 @@ impl<T: Transport> RoutingClient<T> {
             self.deliver(&mut call, end).await?
         };
         self.end_write(write, &reply);
+
         let outcome = match reply {
             Reply::Done(value) => result(operation, &call, &value),
             Reply::Missing => {
@@ -321,6 +324,7 @@ impl<T: Transport> RoutingClient<T> {
             }
             other => return Ok((read_node, other)),
         };
+
         let has_other_value = found.is_some() && found.as_ref() != cas.expected();
         let answered = self.deliver(cas, end).await?;
         let is_change = cas.expected() != cas.new_value();
@@ -361,10 +365,12 @@ impl<T: Transport> RoutingClient<T> {
                 }
                 reply => reply,
             };
+
             let Reply::Redirect { to, is_key_moving } = &reply else {
                 self.move_to(node);
                 return Ok((node, reply));
             };
+
             // This redirect is newer than the one that began the detour.
             self.detour = None;
             call.is_key_moving |= *is_key_moving;
@@ -401,6 +407,7 @@ impl<T: Transport> RoutingClient<T> {
         self.asked = Some(node);
         self.serving = None;
         let step_deadline = || end.min(Instant::now() + call.limit);
+
         // The node counts as lost until it has answered.
         let was_lost = !self.lost.insert(node);
         let late = "no answer in time";
@@ -409,6 +416,7 @@ impl<T: Transport> RoutingClient<T> {
             Ok(connection) => connection,
             Err(why) => return Reply::Error(not_sent(why)),
         };
+
         let sent = timeout_at(step_deadline(), self.transport.send(&mut connection, call)).await;
         let reply = match sent {
             Ok(Ok(reply)) => {
@@ -428,6 +436,7 @@ impl<T: Transport> RoutingClient<T> {
             Ok(Err(why)) => Reply::Error(unknown("connection", why)),
             Err(_) => Reply::Error(unknown("timeout", late)),
         };
+
         if let Reply::Error(ClientError { code: CLIENT_LIMIT, message, .. }) = &reply {
             let f = call.f;
             self.notes.give_up(&format!("the client gave up on `{f}` at {node}: {message}"));

@@ -40,6 +40,7 @@ impl<T: Transport> RoutingClient<T> {
         if self.repeater.client_id.is_none() && self.transport.assigns_client_ids() {
             self.repeater.client_id = Some(self.ask_for_client_id(call, end).await?);
         }
+
         let fields = json!({ "f": call.f, "key": call.key, "value": call.value });
         let mut request = self.repeater.open(fields, sends_number, end);
         if let Some((late, end)) = self.repeater.late_repeat(&request) {
@@ -47,6 +48,7 @@ impl<T: Transport> RoutingClient<T> {
                 Call { is_repeat: true, ..Call::new(&self.settings, &late.operation, &late.id) };
             late.record(self.send_copy(call, end)).await;
         }
+
         loop {
             let copy = Call { id: &request.id, is_repeat: request.is_repeat, ..*call };
             let outcome = self.send_copy(copy, end).await;
@@ -54,6 +56,7 @@ impl<T: Transport> RoutingClient<T> {
             if matches!(outcome, Ok((_, Reply::Conflict))) {
                 return outcome;
             }
+
             if let Some(outcome) = self.repeater.record(&mut request, outcome).await {
                 // Only an executed request has certainly used its number up. After any other, the next one may leave a gap.
                 if request.id.has_dense_number() && !is_executed(&outcome) {

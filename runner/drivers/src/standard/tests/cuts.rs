@@ -27,6 +27,7 @@ struct Cut {
 async fn relay(client: &mut TcpStream, server: SocketAddr, budgets: [usize; 2]) -> [usize; 2] {
     let mut server = TcpStream::connect(server).await.unwrap();
     [&*client, &server].iter().for_each(|stream| stream.set_nodelay(true).unwrap());
+
     let mut passed = [0; 2];
     let mut up = [0; 4096];
     let mut down = [0; 4096];
@@ -44,6 +45,7 @@ async fn relay(client: &mut TcpStream, server: SocketAddr, budgets: [usize; 2]) 
             break;
         }
     }
+
     // The server closes its side once it has executed all that it got.
     let _ = server.shutdown().await;
     let _ = server.read_to_end(&mut Vec::new()).await;
@@ -84,6 +86,7 @@ impl Case {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = started.address;
         let nodes = [listener.local_addr().unwrap()];
+
         let (sender, mut passed) = tokio::sync::mpsc::channel(1);
         let relays = tokio::spawn(async move {
             let (mut first, _) = listener.accept().await.unwrap();
@@ -96,6 +99,7 @@ impl Case {
                         .await;
             }
         });
+
         let mut client = TestClient::new(&self.system, self.workload, &nodes);
         let perform = async move { client.perform(self.f, "k", self.value.clone()).await };
         let mut perform = Box::pin(perform);
@@ -114,6 +118,7 @@ impl Case {
             }),
             outcome = &mut perform => (outcome, None),
         };
+
         relays.abort();
         let requests = started.take_requests();
         let count = requests.iter().filter(|request| request.starts_with(self.effect)).count();

@@ -27,18 +27,29 @@ async fn an_answer_means_only_what_the_file_says() {
         refused = [404, { status = 'ABORTED', contains = 'no leader' }, { status = 'OK', contains = 'term' }]";
     let system = load(&format!("{STORE}{read}"), &[]).unwrap();
     for (message, status, expected) in [
+        // The result has the value 7.
         (Some(&b"\x1a\x05\x0a\x017\x10\x01"[..]), "0", "ok 7"),
+        // The result is there, and `isFound` is false by default.
         (Some(b"\x1a\x00"), "0", "ok null"),
+        // Without a result, no entry matches.
         (Some(b""), "0", "info status-OK"),
+        // The message contains "term", which is listed as a refusal.
         (Some(b"\x22\x08old term"), "0", "fail status-OK"),
+        // A message does not count if the status is an unlisted error, or is missing.
         (Some(b"\x1a\x00"), "14", "info status-UNAVAILABLE"),
         (Some(b"\x1a\x00"), "", "info connection"),
+        // The message is cut off.
         (Some(b"\x1a\x05"), "0", "info client-limit"),
+        // The server has refused the stream before it processed the call.
         (None, "reset", "fail no-connection"),
+        // Of these two unusual statuses, only 404 is listed.
         (None, "17", "info status-17"),
         (None, "404", "fail status-404"),
+        // The status OK needs a message.
         (None, "0", "info connection"),
+        // NOT_FOUND is listed under `missing`.
         (None, "5", "ok null"),
+        // The server's text contains "no leader".
         (None, "10", "fail status-ABORTED"),
     ] {
         let server = Server::grpc(message, status);
@@ -97,10 +108,13 @@ async fn a_compressed_answer_is_unpacked_within_the_limit_or_ends_the_run() {
     let padding = gzip(&[&b"\x7a\x80\x80\x80\x01"[..], &vec![0; 2 << 20]].concat());
     let too_long =
         "info client-limit; the client gave up on `read` at n1: the answer is larger than";
+
     for (coding, body, expected) in [
         ("gzip", gzip(seven), "ok 7; "),
+        // A single frame may be uncompressed.
         ("gzip", frame(0, seven), "ok 7; "),
         ("deflate", frame(1, ZlibEncoder::new(seven, Compression::fast())), "ok 7; "),
+        // The limit holds for all frames together.
         ("gzip", [padding.repeat(3), gzip(seven)].concat(), "ok 7; "),
         ("gzip", padding.repeat(4), too_long),
         ("gzip", frame(1, &padding[5..].repeat(50)[..]), too_long),
@@ -120,9 +134,12 @@ async fn a_stream_is_read_as_one_message_unless_that_loses_a_value() {
     let leader = b"\x22\x02n1".to_vec();
     let value = "value = '/result/value', missing.lacks = '/result'";
     for (workload, keys, messages, expected) in [
+        // An empty stream lacks the result.
         ("kv", value, vec![], "ok null; "),
         ("kv", value, vec![leader.clone(), result.clone(), leader], "ok 7; "),
+        // A second result would overwrite the first.
         ("kv", value, vec![result.clone(), result], "of the stream set `/result/value`"),
+        // Lists are joined.
         ("set", "value = '/scores'", vec![score(b"\xf0\x3f"), score(b"\0\x40")], "ok [1,2]; "),
     ] {
         let keys = format!("{STORE}read = {{ method = 'Watch', {keys} }}");
@@ -143,12 +160,14 @@ async fn a_key_is_a_number_only_in_a_field_for_numbers() {
     for key in ["k7", "recovery-n1", "recovery-n2"] {
         client.perform("read", key, Value::Null).await;
     }
+
     let requests = server.take_requests();
     assert_eq!(
         requests[0],
         format!("/test.KV/Call {}", b"\x0a\x02k7\x1a\x02\x30\x07".escape_ascii())
     );
     assert_ne!(requests[1].replace("recovery-n1", ""), requests[2].replace("recovery-n2", ""));
+
     let keys = format!("{STORE}{}", read.replace("term", "role"));
     assert!(outcome(&keys, "kv", "read", &server).await.contains("`role` needs one of"));
 }
@@ -162,6 +181,7 @@ async fn an_error_in_a_field_is_never_taken_for_a_result() {
     let other_error = "redirect = { at = '/error', equals = 'moved' }";
     let busy = &b"\x22\x04busy"[..];
     let gave_up = "`/error` of the answer looks like an error; say under";
+
     for (general, f, message, expected) in [
         ("", "cas", &b"\x10\x01\x18\x01"[..], "ok [1,2]; "),
         ("", "cas", b"\x10\x01", "`/success` of the answer looks like an error"),
@@ -188,11 +208,15 @@ async fn a_general_entry_holds_where_it_fits_and_is_not_replaced() {
         read = { method = 'Call', value = '/value' }\ncas.method = 'Try'\n\
         delete = { method = 'Call', missing = [] }";
     for (f, message, status, expected) in [
+        // The general `missing` fits a read, but not a write.
         ("read", None, "5", "ok null; "),
         ("write", None, "5", "info status-NOT_FOUND; "),
+        // An empty list turns the general entry off.
         ("delete", None, "5", "info status-NOT_FOUND; "),
+        // The general `mismatch` fits only a `cas`.
         ("cas", None, "10", "fail mismatch; "),
         ("read", None, "10", "info status-ABORTED; "),
+        // Only the answer of `Try` has the field that the general `ok` asks for.
         ("write", Some(&b""[..]), "0", "ok 1; "),
         ("cas", Some(b""), "0", "info status-OK; "),
     ] {
@@ -209,7 +233,9 @@ async fn a_status_or_a_general_entry_rejects_a_request_of_the_api() {
     for (f, message, status, expected) in [
         ("request", None, "6", r#""rejected":"status-ALREADY_EXISTS""#),
         ("request", None, "13", r#""rejected":"status-INTERNAL""#),
+        // UNAVAILABLE says nothing about the request itself.
         ("request", None, "14", "info status-UNAVAILABLE"),
+        // Only a request can be rejected, and a read cannot.
         ("read", None, "13", "info status-INTERNAL"),
         ("read", Some(&b"\x22\x04busy"[..]), "0", "`/error` of the answer looks like an error"),
     ] {
@@ -252,7 +278,9 @@ async fn a_probe_reads_the_role_and_the_term() {
     for (message, status, expected) in [
         (&b"\x28\x01\x30\x04"[..], "0", Some((Role::Leader, 4))),
         (b"\x30\x04", "0", Some((Role::Follower, 4))),
+        // A node without a term matches `candidate`.
         (b"", "0", Some((Role::Candidate, 0))),
+        // An error gives no status.
         (b"", "14", None),
     ] {
         let server = Server::grpc(Some(message), status);
@@ -285,6 +313,7 @@ fn imports_are_found_in_the_included_folders_and_remembered() {
         error.contains("kv.proto:1:") && error.contains("import 'item.proto' not found; list"),
         "{error}"
     );
+
     let system =
         load(&format!("{keys}\ninclude = {:?}", folder.path().join("vendor")), &[]).unwrap();
     let paths = files.map(|(name, _)| folder.path().join(name));

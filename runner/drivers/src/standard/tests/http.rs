@@ -34,11 +34,14 @@ fn client(keys: &str, servers: &[Server]) -> TestClient {
 async fn only_a_listed_answer_is_definite() {
     for (read, f, answer, outcome) in [
         (RAW_READ, "write", answer(201, ""), "ok 1"),
+        // These statuses are not listed for a write.
         (RAW_READ, "write", answer(202, ""), "info status-202"),
         (RAW_READ, "write", answer(404, ""), "info status-404"),
         (RAW_READ, "write", answer(503, ""), "info status-503"),
+        // The file lists these two as refusals.
         (RAW_READ, "write", answer(429, ""), "fail status-429"),
         (RAW_READ, "write", answer(500, "there is no leader"), "fail status-500"),
+        // The same status with another text is not listed.
         (RAW_READ, "write", answer(500, "timed out"), "info status-500"),
         (RAW_READ, "delete", answer(404, ""), "ok null"),
         (RAW_READ, "cas", answer(404, ""), "fail mismatch"),
@@ -53,6 +56,7 @@ async fn only_a_listed_answer_is_definite() {
         (RAW_READ, "read", answer(200, "12\n"), "ok 12"),
         (RAW_READ, "read", answer(404, "12"), "ok null"),
         (RAW_READ, "read", answer(200, ""), "info protocol: the value \"\""),
+        // Without a length, the number may have been cut short.
         (RAW_READ, "read", "HTTP/1.0 200 X\r\n\r\n12".to_owned(), "info no-value"),
         (JSON_READ, "read", answer(200, r#"{"kvs": ["MTI="]}"#), "ok 12"),
         (
@@ -63,6 +67,7 @@ async fn only_a_listed_answer_is_definite() {
         ),
         (JSON_READ, "read", answer(200, "{}"), "ok null"),
         (JSON_READ, "read", answer(200, "<html>"), "info protocol: the body is \"<html>\""),
+        // A byte order mark and other spellings of a number are accepted.
         (RAW_READ, "read", answer(200, "\u{feff}1.2e1"), "ok 12"),
         (RAW_READ, "read", answer(200, "\"12.0\""), "ok 12"),
     ] {
@@ -87,6 +92,7 @@ async fn a_model_gets_its_results_whatever_its_functions_are_called() {
 
 #[tokio::test]
 async fn only_a_listed_redirect_is_followed() {
+    // The file lists only 307 as a redirect. The counts are the requests that each node gets.
     for (status, outcome, counts) in [(307, "ok 1", [1, 0, 1]), (308, "info status-308", [1, 0, 0])]
     {
         let moved = format!("HTTP/1.1 {status} X\r\nlocation: http://n3:80/k\r\n\r\n");
@@ -107,6 +113,7 @@ async fn a_leader_hint_is_a_name_a_url_or_a_number() {
         (json!("n3:80"), [1, 0, 1]),
         (json!("http://n3/k"), [1, 0, 1]),
         (json!(3), [1, 0, 1]),
+        // There is no node 0, so the next node is tried.
         (json!(0), [1, 1, 0]),
     ] {
         let moved = answer(503, &json!({ "leader": hint }).to_string());
@@ -124,6 +131,7 @@ async fn no_write_goes_to_a_lost_node_before_it_answers_again() {
     for outcome in ["info connection", "fail no-connection"] {
         assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
     }
+
     let requests = servers[0].take_requests();
     assert_eq!(Vec::from_iter(requests.iter().map(|text| &text[..6])), ["PUT /k", "GET /k"]);
 }
@@ -145,6 +153,7 @@ fn without_length(status: u16, body: &str) -> String {
 #[tokio::test]
 async fn no_value_is_invented() {
     for (workload, f, keys, answer, expected) in [
+        // An empty answer says neither yes nor no, unless the file lists its status.
         ("set", "contains", "missing = 404", answer(204, ""), "info protocol"),
         ("set", "contains", "missing = 404", answer(200, "null"), "info protocol"),
         ("set", "contains", "missing = 404", answer(404, ""), "ok false"),
@@ -157,6 +166,7 @@ async fn no_value_is_invented() {
         ("queue", "dequeue", "missing = 204", answer(204, ""), "ok null"),
         ("kv", "read", "value = '/n'", without_length(200, "[]"), "info protocol"),
         ("kv", "read", "value = '/n'", without_length(200, "sorry"), "info protocol"),
+        // Without a length, the JSON may have been cut short.
         ("kv", "read", "value = '/n'", without_length(200, "{\"n"), "info no-value"),
     ] {
         assert_eq!(outcome(workload, f, keys, answer.as_bytes()).await, expected, "{f}: {answer}");
@@ -169,11 +179,16 @@ async fn the_narrower_entry_wins_and_otherwise_a_refusal() {
     let wide_refusal = "missing = { status = 410, contains = 'key' }\nrefused = 410";
     let overlap =
         "missing = { status = 200, lacks = '/n' }\nrefused = { status = 200, contains = 'busy' }";
+
     for (keys, answer, expected) in [
         (narrow_refusal, answer(410, "{\"code\": 7}"), "status-410"),
+        // The body is cut off, so the narrower refusal may apply.
         (narrow_refusal, without_length(410, "{\"co"), "status-410"),
+        // An empty body cannot match the narrower refusal.
         (narrow_refusal, answer(410, ""), "ok null"),
+        // Here `missing` is the narrower entry.
         (wide_refusal, answer(410, "no key"), "ok null"),
+        // Neither entry is narrower.
         (overlap, answer(200, "{\"busy\": 1}"), "status-200"),
     ] {
         let found = outcome("kv", "read", keys, answer.as_bytes()).await;
@@ -325,8 +340,10 @@ async fn a_request_uses_a_part_of_an_earlier_answer_and_a_state_may_be_text() {
     for (server, f, name, object, outcome) in [
         (0, "request", "create", "o1", "PUT /o1"),
         (1, "request", "push", "o1", "POST /x%201/push"),
+        // No handle was kept for this object.
         (1, "request", "push", "o2", "POST /2147483647/push"),
         (1, "request", "drop", "o1", "DELETE /x%201"),
+        // The drop has removed the handle.
         (1, "request", "push", "o1", "POST /2147483647/push"),
         (1, "read", "", "o1", r#"ok "items: a b""#),
         (1, "request", "create", "o3", "info protocol: no `/id` for `keep.handle`"),

@@ -27,6 +27,7 @@ fn a_password_is_a_secret_and_so_is_a_variable_in_it() {
 
 #[test]
 fn a_protocol_probes_the_main_kind_unless_the_file_says_otherwise() {
+    // `are_programs` says whether a program probes n3, of the main kind, and n4, of the other kind.
     for (keys, has_leaders, are_programs) in [
         ("", true, [false, true]),
         ("probe = 'p'", true, [true, true]),

@@ -80,15 +80,19 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
     use RaftField::{EntryTerm, PreVote, Success, VoteGranted};
     for (old, new, field, expected) in [
         ("granted", "success", VoteGranted, "recognized: success"),
+        // A second flag makes `success` doubtful.
         ("granted = 2;", "success = 2; bool busy = 3;", VoteGranted, "guessed: `success` in"),
         ("granted", "ok", VoteGranted, "guessed: `ok` in `Ballot` was taken for voteGranted"),
         ("is_success", "result", Success, "recognized: result"),
         ("int64 term = 1; bool is_success", "bool result", Success, "guessed: `result` in `Reply`"),
         ("Reply {", "Reply { bool ok = 9;", Success, "recognized: is_success"),
+        // A further number or list may qualify the flag.
         ("Ballot {", "Ballot { int32 voted_for = 9;", VoteGranted, "guessed: `voted_for` in"),
         ("Ballot {", "Ballot { repeated Item missed = 9;", VoteGranted, "guessed: `missed` in"),
+        // The sender's ID does not qualify the flag.
         ("Ballot {", "Ballot { int32 voter_id = 9;", VoteGranted, "recognized: granted"),
         ("Reply {", "Reply { int64 upto = 9;", Success, "guessed: `upto` in `Reply` may change"),
+        // Hints at the progress of the log do not qualify it either.
         ("Reply {", "Reply { int64 last_received = 9; int64 XTerm = 8;", Success, "recognized"),
         ("Item { int64 term", "Item { int64 log_term", EntryTerm, "recognized: log_term"),
         (
@@ -103,6 +107,7 @@ fn a_name_that_may_mean_something_else_is_a_guess() {
             RaftField::LastLogIndex,
             "recognized",
         ),
+        // A further field of a vote request may mark a pre-vote.
         ("Ask {", "Ask { bool trial = 9;", PreVote, "guessed: `trial` in `Ask`"),
         ("Ask {", "Ask { enum E { A = 0; } E round = 9;", PreVote, "guessed: `round`"),
         ("Ask {", "Ask { string voteType = 9;", PreVote, "guessed: `voteType`"),
@@ -162,6 +167,7 @@ fn false_leaves_a_method_or_a_field_unread() {
         let expected = format!("missing: the system file says `{key}`");
         assert_eq!(source(&layout_of(PROTO, &key).unwrap(), field), expected);
     }
+
     let layout = layout_of(PROTO, "raft.RequestVote = false\nraft.leaderCommit = false").unwrap();
     assert_eq!(Vec::from_iter(layout.methods.keys()), ["/p.Peers/AppendEntries"]);
     assert_eq!(layout.append.leader_commit, None);
@@ -214,9 +220,11 @@ fn each_further_method_gets_a_role() {
     for (rpc, role) in [
         ("Heartbeat(Append) returns (Reply)", Some(Append(Unary))),
         ("Pipe(stream Append) returns (stream Reply)", Some(Append(Stream))),
+        // Answers that cannot be matched to their requests are not read.
         ("Upload(stream Append) returns (Reply)", Some(Append(RequestsOnly))),
         ("Follow(Append) returns (stream Reply)", Some(Append(RequestsOnly))),
         ("Notify(Append) returns (Chunk)", Some(Append(RequestsOnly))),
+        // These methods may carry entries in a form that is not understood.
         ("Batch(Many) returns (Reply)", Some(Unreadable)),
         ("Pull(Chunk) returns (Append)", Some(Unreadable)),
         ("AppendEntriesChunked(stream Chunk) returns (Reply)", Some(Unreadable)),
@@ -227,6 +235,7 @@ fn each_further_method_gets_a_role() {
         ("AddVoter(Chunk) returns (Chunk)", Some(Reconfiguration)),
         ("Join(Chunk) returns (Chunk)", Some(Reconfiguration)),
         ("ChangeMembership(Chunk) returns (Chunk)", Some(Reconfiguration)),
+        // These names do not suggest a change of members.
         ("GetConfiguration(Chunk) returns (Chunk)", None),
         ("Remove(Chunk) returns (Chunk)", None),
     ] {
@@ -309,6 +318,7 @@ fn groups_wrong_keys_and_files_without_a_readable_method_are_refused() {
         let message = layout(old, new, keys).unwrap_err();
         assert!(message.contains(error), "{message}");
     }
+
     let message = load("client = 'c'\nraft = 'a.proto'", &[]).err().unwrap().message;
     assert!(message.contains("add `grpc_peers = true`"), "{message}");
 }

@@ -30,9 +30,12 @@ async fn each_answer_has_its_outcome() {
         ("kv", "read", Value::Null, ("GET k", "$2\r\n12"), "ok 12"),
         ("kv", "read", Value::Null, ("GET k", "$-1"), "ok null"),
         ("kv", "read", Value::Null, ("GET k", "$1\r\nx"), "info protocol: the value \"x\""),
+        // A server that is loading has not executed the command.
         ("kv", "write", json!(1), ("SET k 1", "-LOADING wait"), "fail loading"),
+        // A general error promises nothing.
         ("kv", "write", json!(1), ("SET k 1", "-ERR timed out"), "info server-error"),
         ("kv", "write", json!(1), ("SET k 1", "-READONLY no"), "fail redirect"),
+        // Two answers to one command break the protocol.
         ("kv", "write", json!(1), ("SET k 1", "+OK\r\n+OK"), "info connection"),
         ("kv", "cas", json!([1, 2]), ("EVAL", ":0"), "fail mismatch"),
         ("kv", "cas", json!([1, 2]), ("EVAL", ":1"), "ok [1,2]"),
@@ -57,6 +60,7 @@ async fn a_redirect_of_a_cluster_is_followed() {
     for (error, expected) in [
         ("-MOVED 7 10.77.0.3:6379", ["SET k 1", "", "SET k 1"]),
         ("-ASK 7 n3:6379", ["SET k 1", "", "ASKING, SET k 1"]),
+        // An unknown address sends the client to the next node.
         ("-MOVED 7 elsewhere:6379", ["SET k 1", "SET k 1", ""]),
     ] {
         let first = Server::redis(&[("SET", error)]);
@@ -113,6 +117,7 @@ async fn nothing_is_sent_after_a_refused_login() {
         "fail no-connection"
     );
     assert_eq!(commands(&servers), ["AUTH me a {b}, SELECT 3"]);
+
     let set_up = load(keys, &[]).unwrap().profile().clients.set_up.clone().unwrap();
     assert!(set_up([(NodeId(1), servers[0].address)].into()).await.unwrap_err().is_final);
 }
@@ -156,6 +161,7 @@ async fn the_client_follows_a_demotion_and_a_promotion() {
     let master = ("ROLE", "*1\r\n+master");
     let servers = [Server::redis(&[master, REPLICA_OF_N3, REPLICA_OF_N3, master])];
     let mut client = client(PLAIN, "kv", &servers);
+    // The server is a master before the first write, a replica after it, and a master again in the end.
     for outcome in ["info demoted", "fail redirect", "ok 1"] {
         assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
     }
@@ -183,6 +189,7 @@ async fn a_connection_that_is_only_redirected_is_replaced() {
         tokio::time::advance(PATIENCE).await;
         tokio::time::resume();
     }
+
     assert!(servers[0].take_requests().iter().filter(|command| *command == "PING").count() > 1);
 }
 
@@ -194,6 +201,7 @@ async fn a_request_is_accepted_rejected_or_not_served() {
         ("-BUSYGROUP exists", r#"ok {"rejected":"BUSYGROUP exists"}"#),
         ("-BUSY script", "fail busy"),
         ("-IOERR disk", "info server-error"),
+        // Many nested arrays side by side are fine, but deep nesting is not.
         (wide, "ok null"),
         (deep, "info connection"),
     ] {

@@ -29,6 +29,7 @@ async fn only_with_the_claim_does_an_unanswered_write_go_to_the_next_node() {
     let outcome = client("", Claimed::notes(), &nodes).perform("write", "k", json!(1)).await;
     assert_eq!(outcome, "ok 1");
     assert_eq!(ids(&nodes[0]), ids(&nodes[1]));
+
     let outcome = client("", Arc::new(NoNotes), &nodes).perform("write", "k", json!(1)).await;
     assert_eq!(outcome, "info connection");
     assert_eq!(nodes.map(|node| ids(&node).len()), [1, 0]);
@@ -49,12 +50,14 @@ async fn dense_numbers_count_for_each_client_id_and_leave_no_gap() {
     let file = "[client]\nprotocol = 'http'\nredirect = 307\nread = { method = 'GET', path = '/{client}/{id}' }\n\
         write = { method = 'PUT', path = '/', headers.Ids = '{client} {id:dense}' }";
     let system = load(file, &[]).unwrap();
+    // A redirected write has not used its number, so the client takes a new id and counts from 1 again.
     for (status, expected) in [(200, ["1", "2", "3"]), (307, ["1", "1", "1"])] {
         let server = Server::http(&format!("HTTP/1.1 {status} X\r\ncontent-length: 1\r\n\r\n1"));
         let mut client = TestClient::new(&system, "kv", &[server.address]);
         for f in ["write", "read", "write", "write"] {
             client.perform(f, "k", json!(1)).await;
         }
+
         let ids = ids(&server);
         let (clients, numbers): (Vec<_>, Vec<_>) =
             ids.iter().filter_map(|id| id.split_once(' ')).unzip();

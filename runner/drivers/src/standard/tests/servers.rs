@@ -216,10 +216,12 @@ async fn serve_grpc(
                 sender.send_reset(h2::Reason::REFUSED_STREAM);
                 return None;
             }
+
             requests.lock().push(format!("{} {}", request.uri().path(), body[5..].escape_ascii()));
             let end = Response::builder().header("grpc-status", status);
             let end = end.header("grpc-message", "no%20leader").body(()).unwrap();
             let Some(frame) = frame else { return sender.send_response(end, true).ok().map(drop) };
+
             let head = Response::builder().header("grpc-encoding", coding).body(()).unwrap();
             let mut stream = sender.send_response(head, false).ok()?;
             stream.send_data(frame.into(), false).ok()?;

@@ -48,6 +48,7 @@ async fn a_client_is_served_or_learns_the_cause() {
     let other = Identity::new("db.test", 4000);
     let expired = Identity::new("n1", 2000);
     for (identity, keys, expected) in [
+        // "none" means that the client is served.
         (Some(&node), node.keys(&node), "none"),
         (Some(&node), node.keys(&other), "is not signed by"),
         (Some(&node), node.keys(&other) + "tls.verify = false", "none"),
@@ -65,10 +66,12 @@ async fn a_client_is_served_or_learns_the_cause() {
         if let Some(identity) = identity {
             server = server.behind(identity.acceptor());
         }
+
         let system = load(&format!("[client]\nprotocol = 'redis'\n{keys}"), &[]).unwrap();
         let connector = system.profile().clients.connector.as_ref().unwrap();
         let cause = connector.diagnose(server.address).await;
         assert!(cause.as_deref().unwrap_or("none").contains(expected), "{keys}: {cause:?}");
+
         let mut client = TestClient::new(&system, "kv", &[server.address]);
         let outcome = client.perform("write", "k", 7.into()).await;
         assert!(outcome.starts_with(if cause.is_some() { "fail" } else { "ok" }), "{outcome}");
@@ -96,6 +99,7 @@ async fn a_close_is_suspicious_only_if_an_untrusted_client_gets_the_same() {
         let accepted = acceptor.accept(stream);
         async { accepted.await.map(drop) }
     });
+
     let config = Arc::clone(node.acceptor().config());
     let without_alerts = Server::start(move |mut stream, _| {
         let mut tls = rustls::ServerConnection::new(Arc::clone(&config)).unwrap();
@@ -107,9 +111,11 @@ async fn a_close_is_suspicious_only_if_an_untrusted_client_gets_the_same() {
             stream.write_all(&first_answer).await
         }
     });
+
     let down = Server::start(|_, _| async { Ok(()) });
     let system = load(&format!("[client]\nprotocol = 'redis'\n{}", node.keys(&node)), &[]).unwrap();
     let connector = system.profile().clients.connector.as_ref().unwrap();
+
     assert!(connector.seems_untrusted(without_alerts.address).await);
     assert!(!connector.seems_untrusted(without_backend.address).await);
     assert!(!connector.seems_untrusted(down.address).await);

@@ -130,6 +130,7 @@ async fn no_function_of_a_model_is_taken_for_a_read() {
     let error = client.request(&invocation, PATIENCE).await.unwrap_err();
     assert_eq!((error.class, error.code), (ErrorClass::Indefinite, "unknown-redirect"));
     assert_eq!(methods(&nodes), ["GET", "", ""]);
+
     assert_eq!(client.request(&invocation, PATIENCE).await.unwrap(), json!(1));
     assert_eq!(methods(&nodes), ["", "", "GET"]);
 }

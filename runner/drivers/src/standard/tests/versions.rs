@@ -25,6 +25,7 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
     let server = Server::http(&answer(1, 2, ""));
     TestClient::new(&system, "kv", &[server.address]).perform("read", "k", json!(null)).await;
     let _client_of_next_run = TestClient::new(&system, "kv", &[]);
+
     let without_tag = answer(1, 9, "done").replace("etag", "other");
     for (case, answer, expected, sent) in [
         ("only the last run read it", answer(7, 3, "done"), "fail conflict", None),
@@ -41,6 +42,7 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
         let mut client = TestClient::new(&system, "kv", &[server.address]);
         let outcome = client.perform("cas", "k", json!([1, 2])).await;
         assert!(outcome.starts_with(expected), "{case}: {outcome}");
+
         let requests = server.take_requests();
         assert_eq!(requests.len(), 1 + usize::from(sent.is_some()), "{case}");
         if let Some(version) = sent {
@@ -71,6 +73,7 @@ async fn a_success_proves_nothing_while_another_client_writes_the_same_value() {
     for (f, key, value, expected) in [
         ("cas", "k", json!([1, 2]), "info same-value"),
         ("write", "k", json!(2), "info same-value"),
+        // The other client writes another key, or another value.
         ("write", "other", json!(2), "ok [1,2]"),
         ("cas", "k", json!([1, 3]), "ok [1,2]"),
     ] {

@@ -116,6 +116,7 @@ fn the_table_of_supported_faults_is_current() {
     let mut faults = registry::all().to_vec();
     faults.sort_by_key(|fault| fault.power());
     let classes = faults.iter().map(|fault| (fault.name(), rights(*fault)));
+
     let mut page = INTRODUCTION.to_owned();
     for (class, rights) in classes.chain([(OwnClass::WIPE, "none"), (OWN, "none")]) {
         let cells = Vec::from_iter(columns.iter().map(|column| cell(class, column)));
@@ -124,6 +125,7 @@ fn the_table_of_supported_faults_is_current() {
         page += &format!("| {name} | {} | {rights} |\n", cells.join(" | "));
     }
     page += DETAILS;
+
     let [plain, failover] = ["postgres", "postgres-failover"].map(built_in);
     let reference = &columns[0];
     for (name, usual, variant) in [
@@ -135,6 +137,7 @@ fn the_table_of_supported_faults_is_current() {
         let lost = Vec::from_iter(faults.iter().map(|fault| fault.name()).filter(is_lost));
         page += &format!("- {name} rules out `{}`.\n", lost.join("`, `"));
     }
+
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/support.md");
     if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
         fs::write(path, &page).unwrap();

@@ -169,6 +169,7 @@ impl Plan {
         for kind in kinds {
             let Some(mut part) = whole.plan_of_kind(kind) else { continue };
             draw(&mut part)?;
+
             let has_failover_round =
                 rounds_by_kind.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
             for round in &mut part.rounds {
@@ -178,6 +179,7 @@ impl Plan {
                     round.name = format!("{}-{}", kind.name, round.name);
                 }
             }
+
             // Keep the pacing of the first kind that scales its rounds. A kind with a single node
             // does not scale them.
             if !self.pacing.scales_rounds {
@@ -185,6 +187,7 @@ impl Plan {
             }
             rounds_by_kind.push(part.record.rounds);
         }
+
         self.rounds = interleave(&rounds_by_kind);
         Ok(())
     }

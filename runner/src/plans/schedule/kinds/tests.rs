@@ -28,6 +28,7 @@ fn drawn_faults_keep_the_budget_of_each_chosen_kind() {
         let faults_on = kinds.iter().map(|name| (*name).to_owned()).collect();
         resolve(Request { faults: Some("all".into()), faults_on, ..Request::default() }, None, seed)
     };
+
     for seed in 0..4 {
         for (chosen, hit) in [(&[][..], &["db", "store"][..]), (&["store"], &["store"])] {
             let plan = drawn(chosen, seed).unwrap();
@@ -37,10 +38,12 @@ fn drawn_faults_keep_the_budget_of_each_chosen_kind() {
             assert_eq!(plan.watched_kind().unwrap().name, hit[0]);
         }
     }
+
     let plan = drawn(&[], 1).unwrap();
     let note = "db: n1 n2 n3 · store: n4 n5 n6 n7 n8 (no clients) · proxy: n9";
     assert_eq!((plan.names_note().unwrap().as_str(), plan.clients.pinned_readers), (note, 4));
     assert_eq!(serde_json::from_str::<Plan>(&serde_json::to_string(&plan).unwrap()).unwrap(), plan);
+
     assert!(drawn(&["stor"], 1).unwrap_err().contains("unknown kind `stor`"));
     let fewer = resolve(Request { nodes: Some(3), ..Request::default() }, None, 1);
     assert!(fewer.unwrap_err().contains("each kind has its own number"));
@@ -54,11 +57,13 @@ fn a_schedule_is_checked_kind_by_kind() {
         let text: String = entries.iter().map(entry).collect();
         resolve(Request::default(), Some(&text), 1).err().unwrap_or_default()
     };
+
     let db = "fault = 'kill'";
     let store = "fault = 'kill'; kind = 'store'; target = 'minority'";
     let split = "fault = 'partition'; shape = 'split'; how.side = ";
     assert_eq!(check(&[db, store]), "");
     assert_eq!(check(&[&format!("{split}['n7', 'n8']")]), "");
+
     for (entries, why) in [
         (&[db, db][..], "kind `db`: 2 of 3 nodes may be lost"),
         (&[store, "fault = 'kill'; target = 'n4'"], "kind `store`: 3 of 5 nodes may be lost"),
@@ -81,6 +86,7 @@ fn an_upgrade_must_restart_a_kind_that_it_changes() {
         let request = Request { upgrade_to: Some(variant.into()), faults_on, ..Request::default() };
         resolve(request, None, 1).map(|plan| plan.timed_faults().len())
     };
+
     assert_eq!((steps("a=2", &[]), steps("c=2", &["store"])), (Ok(8), Ok(5)));
     assert!(steps("a=2", &["db"]).unwrap_err().contains("`store` would change"));
     assert!(steps("b=2", &[]).unwrap_err().contains("`proxy` would change"));
@@ -95,6 +101,7 @@ fn clients_are_cut_off_only_from_a_kind_that_has_some() {
             .flat_map(|schedule| &schedule.entries)
             .all(|entry| entry.kind() == Some("db"))
     );
+
     let named = resolve(Request { faults_on: vec!["store".into()], ..request() }, None, 1);
     let entry = "[[entry]]\nat = '1s'\nfor = '2s'\nfault = 'client-cut'\ntarget = 'n4'";
     for refused in [named, resolve(Request::default(), Some(entry), 1)] {

@@ -217,6 +217,7 @@ impl Router {
         if src == Addressee::Unknown {
             return Err(format!("it is sent as `{}`, which does not exist", message.src));
         }
+
         match addressee(&message.dest, self.nodes) {
             Addressee::Node(node) if node == self.own => {
                 if src != Addressee::Node(self.own) {

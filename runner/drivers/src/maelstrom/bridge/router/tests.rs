@@ -41,10 +41,13 @@ fn what_a_node_says_to_another_one_waits_for_that_one_alone() {
     bench.writes(&line);
     assert_eq!(bench.to_peer(3), Some(line));
     assert_eq!((bench.to_peer(1), bench.to_node()), (None, None));
+
     bench.writes(&message("n1", "n1", "{}"));
     assert_eq!(bench.to_node(), Some(r#"{"id":0,"src":"n1","dest":"n1","body":{}}"#.to_owned()));
+
     bench.router.handle_peer(message("n0", "n1", "{}").as_bytes());
     assert_eq!(bench.to_node(), Some(r#"{"id":1,"src":"n0","dest":"n1","body":{}}"#.to_owned()));
+
     bench.router.handle_peer(message("n0", "n2", "{}").as_bytes());
     assert_eq!((bench.to_node(), bench.to_peer(3)), (None, None), "nothing is passed on twice");
     assert_eq!((bench.said)(), "");
@@ -93,8 +96,10 @@ fn a_line_that_is_none_is_quoted_and_the_next_one_is_read() {
     bench.router.log_unfinished_line(b"{\"src\"");
     let line = message("n1", "n0", "{}");
     bench.writes(&line);
+
     assert_eq!(bench.to_peer(1), Some(line));
     assert_eq!(text(&queue), Some(answer.clone()), "it is passed on all the same");
+
     let told = [
         "it is not a JSON object: `debug: 42`".to_owned(),
         format!("`n3` does not exist: the nodes are n0 to n2: `{}`", message("n1", "n3", "{}")),
@@ -114,6 +119,7 @@ fn a_service_is_asked_and_answers() {
     bench.writes(&asked);
     assert_eq!(text(&bench.router.to_services()), Some(asked));
     assert_eq!(bench.to_node(), None);
+
     bench.router.handle_service(message("seq-kv", "n1", r#"{"type":"read_ok"}"#).as_bytes());
     let answer = r#"{"id":0,"src":"seq-kv","dest":"n1","body":{"type":"read_ok"}}"#;
     assert_eq!(bench.to_node(), Some(answer.to_owned()));
@@ -129,6 +135,7 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_and_not_heard() {
     let _greeting = text(&answers);
     bench.router.handle_client(client, r#"{"type":"read","msg_id":1,"key":1}"#);
     bench.router.handle_peer(message("n2", "n1", r#"{"type":"gossip"}"#).as_bytes());
+
     for src in ["c0", "c2", "n2"] {
         let echo = bench.to_node().expect("a message");
         assert!(echo.contains(&format!("\"src\":\"{src}\",\"dest\":\"n1\"")), "{echo}");
@@ -136,10 +143,12 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_and_not_heard() {
         let told = format!("it is sent as `{src}` to n1, and that is this node itself: `{echo}`\n");
         assert!((bench.said)().ends_with(&told), "{}", (bench.said)());
     }
+
     bench.writes(&message("n3", "n0", "{}"));
     let nobody =
         format!("it is sent as `n3`, which does not exist: `{}`\n", message("n3", "n0", "{}"));
     assert!((bench.said)().ends_with(&nobody), "{}", (bench.said)());
+
     assert_eq!((bench.to_node(), text(&answers)), (None, None));
     assert_eq!((bench.to_peer(1), bench.to_peer(3)), (None, None));
 }
@@ -173,18 +182,22 @@ fn a_request_may_be_passed_on_under_its_clients_name_and_is_answered_where_it_ca
     let follower = bench();
     let leader = Router::new(1, 3, Log::kept().0);
     let (client, answers) = follower.router.add_client();
+
     follower.router.handle_client(client, r#"{"type":"read","msg_id":7,"key":1}"#);
     let asked = follower.to_node().expect("a request");
     assert!(asked.contains(r#""src":"c2","dest":"n1""#), "{asked}");
+
     follower.writes(&asked.replace(r#""dest":"n1""#, r#""dest":"n0""#));
     leader.handle_peer(follower.to_peer(1).expect("it is carried").as_bytes());
     let asked = text(&leader.to_node()).expect("the leader hears it");
     assert!(asked.contains(r#""src":"c2","dest":"n0""#), "{asked}");
+
     let answer = message("n0", "c2", r#"{"type":"read_ok","in_reply_to":7,"value":4}"#);
     leader.handle_node(&Line::Complete(answer.clone().into_bytes()));
     let back = text(&leader.to_peer(2).expect("a peer")).expect("it is carried");
     follower.router.handle_peer(back.as_bytes());
     assert_eq!(text(&answers), Some(answer));
+
     // A node may send a request to a service in a client's name. The client receives the answer of
     // the service, and also an answer that its node forwards from the leader.
     follower.writes(&message("c2", "lin-kv", r#"{"type":"read","msg_id":8,"key":1}"#));
@@ -197,6 +210,7 @@ fn a_request_may_be_passed_on_under_its_clients_name_and_is_answered_where_it_ca
         }
         assert_eq!(text(&answers), Some(answer));
     }
+
     assert_eq!((follower.to_node(), (follower.said)()), (None, String::new()));
 }
 
@@ -213,20 +227,25 @@ fn a_node_is_told_its_neighbours_once_in_its_life_and_not_before_it_has_begun() 
     let bench = bench();
     let (asker, to_asker) = bench.router.add_client();
     let (two, to_two) = bench.router.add_client();
+
     bench.router.request_topology(asker);
     assert_eq!(told(&bench), None, "it has not begun");
+
     bench.router.mark_initialized();
     assert_eq!(told(&bench), Some("2".to_owned()));
     // The bridge sends the word `topology` to its peers before the node can send them messages
     // about later requests.
     let word = Some("topology".to_owned());
     assert_eq!((bench.to_peer(1), bench.to_peer(3)), (word.clone(), word));
+
     bench.router.request_topology(two);
     bench.router.handle_peer(b"topology");
     assert_eq!((text(&to_asker), text(&to_two)), (None, None), "it has not agreed");
+
     bench.writes(&message("n1", "c0", r#"{"type":"topology_ok","in_reply_to":2}"#));
     let agreed = Some(String::new());
     assert_eq!((text(&to_asker), text(&to_two)), (agreed.clone(), agreed.clone()));
+
     bench.router.request_topology(asker);
     assert_eq!(text(&to_asker), agreed, "on another connection as well");
     assert_eq!((told(&bench), bench.to_peer(1), bench.to_peer(3)), (None, None, None));

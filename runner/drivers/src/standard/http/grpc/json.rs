@@ -95,6 +95,7 @@ fn join(
             join(earlier, &pointer, inner, overwritten);
             continue;
         }
+
         match (earlier, from_value(&field.kind(), value)) {
             (Value::Array(items), Value::Array(more)) => items.extend(more),
             (Value::Object(entries), Value::Object(more)) if field.is_map() => entries.extend(more),
@@ -114,6 +115,7 @@ fn join(
 fn to_message(descriptor: &MessageDescriptor, json: &Value) -> Result<DynamicMessage, String> {
     let entries =
         json.as_object().ok_or_else(|| format!("`{}` needs an object", descriptor.name()))?;
+
     let mut message = DynamicMessage::new(descriptor.clone());
     let mut absent = Vec::from_iter(descriptor.fields().filter(FieldDescriptor::is_required));
     for (name, value) in entries {
@@ -129,6 +131,7 @@ fn to_message(descriptor: &MessageDescriptor, json: &Value) -> Result<DynamicMes
         }
         message.set_field(&field, to_field(&field, value)?);
     }
+
     match absent.first() {
         Some(field) => {
             Err(format!("`{}` requires the field `{}`", descriptor.name(), field.name()))
@@ -184,6 +187,7 @@ pub(super) fn to_item(field: &FieldDescriptor, json: &Value) -> Result<ProtoValu
         Kind::Uint32 | Kind::Fixed32 => text.parse().ok().map(ProtoValue::U32),
         Kind::Uint64 | Kind::Fixed64 => text.parse().ok().map(ProtoValue::U64),
     };
+
     value.ok_or_else(|| match &kind {
         Kind::Enum(values) => {
             let names = Vec::from_iter(values.values().map(|value| value.name().to_owned()));

@@ -75,10 +75,12 @@ pub(super) async fn call(
     let timeout = format!("{}m", call.limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
     let timeout = HeaderValue::from_str(&timeout).map_err(|error| error.to_string())?;
     request.headers_mut().entry("grpc-timeout").or_insert(timeout);
+
     let broken = |error: h2::Error| error.to_string();
     let (response, mut stream) = sender.send_request(request, false).map_err(unanswered)?;
     stream.send_data(call.frame, true).map_err(broken)?;
     let (head, mut stream) = response.await.map_err(unanswered)?.into_parts();
+
     let mut body = Vec::new();
     while let Some(chunk) = stream.data().await {
         let chunk = chunk.map_err(broken)?;
@@ -88,6 +90,7 @@ pub(super) async fn call(
             return Err(TOO_LONG.to_owned());
         }
     }
+
     // An answer without a message may have its status in the headers.
     let mut metadata = head.headers;
     metadata.extend(stream.trailers().await.map_err(broken)?.unwrap_or_default());

@@ -30,6 +30,7 @@ impl Protos {
         folders.extend(named.iter().filter_map(|file| file.parent()).map(Path::to_owned));
         let here = settings.lifecycle.file_values().fill("{here}").into();
         let folders = Folders { folders, here, imports: Rc::default() };
+
         let mut compiler = Compiler::with_file_resolver(folders.clone());
         for file in &named {
             let Some(name) = folders.name_of(file) else {
@@ -39,6 +40,7 @@ impl Protos {
             let explain = |error| key.wrong(&folders.explain(&error, &settings.table.name));
             compiler.open_file(name).map_err(explain)?;
         }
+
         let mut methods = Vec::new();
         for service in compiler.descriptor_pool().services() {
             methods.extend(service.methods());
@@ -46,6 +48,7 @@ impl Protos {
         if methods.is_empty() {
             return Err(key.wrong("there is no `rpc` in it; name the file with the `service`"));
         }
+
         let files = compiler.files().filter_map(|file| folders.path_of(file.name()));
         Ok(Self { methods, files: files.collect() })
     }
@@ -173,6 +176,7 @@ impl FileResolver for Folders {
         {
             return Ok(well_known);
         }
+
         let path = listed.or_else(|| self.guess(name));
         let mut imports = self.imports.borrow_mut();
         let empty = FileDescriptorProto { name: Some(name.to_owned()), ..Default::default() };
@@ -180,6 +184,7 @@ impl FileResolver for Folders {
             imports.absent.push(name.to_owned());
             return Ok(empty.into());
         };
+
         let real_path = path.canonicalize().ok();
         let earlier =
             imports.found.iter().find(|(_, other)| other.canonicalize().ok() == real_path);
@@ -190,6 +195,7 @@ impl FileResolver for Folders {
                 FileDescriptorProto { dependency, public_dependency: vec![0], ..empty }.into()
             );
         }
+
         let file = source::read(name, &path)?;
         imports.found.push((name.to_owned(), path));
         Ok(file.into())

@@ -139,6 +139,7 @@ mod tests {
             let found = Vec::from_iter(message.fields().map(|field| field.supports_presence()));
             assert_eq!(found, [has_default, false, true, false]);
         }
+
         let error = parse("a.proto", "edition = '2023';\nmessage M { int32 a = 1 [default = 2]; }");
         assert!(error.unwrap_err().to_string().ends_with(EDITION_LIMIT));
     }
@@ -147,12 +148,14 @@ mod tests {
     fn similar_names_stay_apart_and_a_required_field_must_be_named() {
         let proto3 = message("syntax = 'proto3'; message M { int32 term = 1; int32 Term = 2; }");
         assert_eq!(json::encode(&proto3, &json!({"term": 5, "Term": 6})).unwrap(), [8, 5, 16, 6]);
+
         let proto2 =
             message("message M { required int32 node_id = 1; optional int32 nodeId = 2; }");
         assert_eq!(
             json::encode(&proto2, &json!({"node_id": 5, "nodeId": 6})).unwrap(),
             [8, 5, 16, 6]
         );
+
         let error = json::encode(&proto2, &json!({"nodeId": 6})).unwrap_err();
         assert_eq!(error, "`M` requires the field `node_id`");
     }

@@ -182,6 +182,7 @@ fn role_beside_append(
     if method.input() == append.input() {
         return Some(MethodRole::Append(exchange(method, append)));
     }
+
     let name = folded(method.name());
     if name.contains("snapshot") {
         return None;
@@ -197,6 +198,7 @@ fn role_beside_append(
     // An append may be cut into chunks of bytes. But a method such as `AppendLog` may only forward a client's command.
     let is_chunked =
         name.contains("appendentries") || (name.contains("append") && method.is_client_streaming());
+
     let is_unreadable =
         sends_entries || fetches_entries || (is_chunked && !is_named_like_reply(method));
     is_unreadable.then_some(MethodRole::Unreadable)
