@@ -102,11 +102,19 @@ mod tests {
             quoted("`a` or `kill\u{200b}`").unwrap(),
             "an invisible zero-width space (U+200B)"
         );
-        assert_eq!(quoted("“a” – `\u{43d}\u{435}\u{442}` `café`"), None);
+        assert_eq!(
+            quoted("“a” – `\u{43d}\u{435}\u{442}` `café`"),
+            None,
+            "Russian words, accents and punctuation outside backticks deceive nobody"
+        );
 
         let hidden = |text| Lookalike::hidden_in(text).map(Lookalike::name);
         assert_eq!(hidden("sh: db\u{a0}-v: not found").unwrap(), "a no-break space (U+00A0)");
         assert_eq!(hidden("unknown option '–port'").unwrap(), "a typographic dash (U+2013)");
-        assert_eq!(hidden("\u{1b}[31m“a” – n1–n3"), None);
+        assert_eq!(
+            hidden("\u{1b}[31m“a” – n1–n3"),
+            None,
+            "colours, and typography in running text, are harmless"
+        );
     }
 }

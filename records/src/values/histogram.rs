@@ -85,6 +85,10 @@ mod tests {
         assert_eq!(histogram.max(), Duration::from_millis(10));
 
         histogram.add(Duration::from_secs(1_000_000));
-        assert_eq!(histogram.quantile(1.0), Duration::from_secs(1_000_000).min(upper(511)));
+        assert_eq!(
+            histogram.quantile(1.0),
+            Duration::from_secs(1_000_000).min(upper(511)),
+            "a duration beyond the range counts in the last bucket"
+        );
     }
 }

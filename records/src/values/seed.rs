@@ -138,7 +138,11 @@ mod tests {
 
     #[test]
     fn streams_are_stable_and_apart() {
-        assert_eq!(Seed(7).derive("schedule"), 3_548_738_182_328_349_029);
+        assert_eq!(
+            Seed(7).derive("schedule"),
+            3_548_738_182_328_349_029,
+            "a recorded seed must give the same plan in every release"
+        );
         assert_ne!(Seed(7).derive("schedule"), Seed(7).derive("workload"));
     }
 

@@ -227,8 +227,8 @@ pub(super) fn panics(
         } else {
             continue;
         };
-        if found.len() < REPEATED_PANICS || !found.iter().any(|seen| words(seen).eq(words(&panic)))
-        {
+        let is_repeat = || found.iter().any(|seen| words(seen).eq(words(&panic)));
+        if found.len() < REPEATED_PANICS || !is_repeat() {
             found.push(panic);
         }
     }
@@ -401,7 +401,7 @@ mod tests {
         };
 
         assert_eq!(lines("one\ntwo\n\nthree\nfour", 2), ["three", "four"]);
-        assert_eq!(lines("one\ntwo\n\nthree\nfour", 9).len(), 4);
+        assert_eq!(lines("one\ntwo\n\nthree\nfour", 9).len(), 4, "the empty line is left out");
         assert_eq!(lines(&"x".repeat(100_000), 5)[0].len(), LINE_LIMIT);
 
         let prefixed = "[8] Traceback (most recent call last):\n[8]   x\n[9] KeyError: 7";
@@ -525,7 +525,11 @@ mod tests {
             panic: handled\ngoroutine 8 [running]:\nmain.guard()\n\ta.go:1\npanic({0x1})\npanic: no trace\n",
         );
         let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
-        assert_eq!([false, true].map(count), [1, 0]);
+        assert_eq!(
+            [false, true].map(count),
+            [1, 0],
+            "one trace is a real crash, and it counts only if the node must not abort"
+        );
     }
 
     #[test]

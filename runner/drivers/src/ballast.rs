@@ -112,6 +112,10 @@ mod tests {
             taken.push((ballast.value.map(|value| value.len()), ballast.cold_keys.len()));
             tokio::time::sleep(pause).await;
         }
-        assert_eq!(taken, [(Some(1000), 64), (None, 36), (Some(1000), 0), (None, 0)]);
+        assert_eq!(
+            taken,
+            [(Some(1000), 64), (None, 36), (Some(1000), 0), (None, 0)],
+            "the second write comes too early for a value, and the 2500 bytes last for two values"
+        );
     }
 }

@@ -137,6 +137,9 @@ mod tests {
         assert!(text.contains("> 11\n…\n> 88") && text.lines().count() == MAX_LINES, "{text}");
 
         log.insert(Nanos(2), "x".repeat(LOG_LIMIT_BYTES));
-        assert!(log.get(Nanos(1)).is_none() && log.get(Nanos(2)).is_some());
+        assert!(
+            log.get(Nanos(1)).is_none() && log.get(Nanos(2)).is_some(),
+            "the older operation makes room"
+        );
     }
 }

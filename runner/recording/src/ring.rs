@@ -216,19 +216,23 @@ mod tests {
 
         let (times, gaps) = contents(folder.path());
         assert_eq!(times, [1, 2, 3, 4, 5, 6, 16, 17, 18, 19, 20]);
-        assert_eq!((gaps, count(folder.path())), (vec![(6, 16)], Some(20)));
+        assert_eq!(
+            (gaps, count(folder.path())),
+            (vec![(6, 16)], Some(20)),
+            "the gap is known, and the count includes the dropped messages"
+        );
     }
 
     #[test]
     fn a_ring_of_messages_that_cannot_grow_says_where_it_ends() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(contents(folder.path()).1, [(0, u64::MAX)]);
+        assert_eq!(contents(folder.path()).1, [(0, u64::MAX)], "without a ring, all time is a gap");
 
         let mut ring = Ring::open(folder.path().into(), SMALL).unwrap();
         // A folder in the place of the next file keeps the ring from growing.
         fs::create_dir(folder.path().join("next")).unwrap();
         (1..=5).for_each(|time| ring.append(record(time)));
         assert_eq!(contents(folder.path()), (vec![1, 2, 3], vec![(3, u64::MAX)]));
-        assert_eq!(count(folder.path()), Some(5));
+        assert_eq!(count(folder.path()), Some(5), "the lost messages are counted too");
     }
 }

@@ -102,8 +102,14 @@ mod tests {
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
 
         let usual = resolve("kv", None).unwrap();
-        assert!(!serde_json::to_string(&usual).unwrap().contains(PROGRAMS));
-        assert!(!resolve("kv", Some("/bin/sh")).unwrap().has_only_programs());
+        assert!(
+            !serde_json::to_string(&usual).unwrap().contains(PROGRAMS),
+            "a plan without programs does not mention them"
+        );
+        assert!(
+            !resolve("kv", Some("/bin/sh")).unwrap().has_only_programs(),
+            "a check does not replace the workload"
+        );
     }
 
     #[test]

@@ -97,7 +97,7 @@ fn a_command_line_keeps_its_settings_and_loses_its_secrets() {
     let hide = |line: &str| {
         let words = Vec::from_iter(line.split(' ').map(str::to_owned));
         let hidden = arguments::hide(&words, "S_");
-        assert_eq!(arguments::hide(&hidden, "S_"), hidden);
+        assert_eq!(arguments::hide(&hidden, "S_"), hidden, "hiding twice changes nothing more");
         hidden.join(" ")
     };
 
@@ -164,7 +164,11 @@ fn a_named_secret_is_found_within_a_longer_value() {
     }
 
     let found = Finder::of_variables([("A_URL", "db://host?token=wolf"), ("TOKEN", "wolf")]);
-    assert_eq!(found.all()[0].name, "TOKEN");
+    assert_eq!(
+        found.all()[0].name,
+        "TOKEN",
+        "the variable that holds only the secret gives the name"
+    );
 }
 
 #[test]

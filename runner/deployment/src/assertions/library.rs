@@ -49,11 +49,15 @@ mod tests {
     fn only_a_library_that_was_opened_is_a_gap() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("library").display().to_string();
-        assert!(LibraryWatch::at(&path).is_none());
+        assert!(LibraryWatch::at(&path).is_none(), "a library that does not exist needs no watch");
 
         std::fs::write(&path, "").unwrap();
         let watch = LibraryWatch::at(&path).unwrap();
-        assert_eq!(watch.gap().is_some(), watch.events.is_none());
+        assert_eq!(
+            watch.gap().is_some(),
+            watch.events.is_none(),
+            "before the file is opened, only a failed watch is a gap"
+        );
 
         std::fs::File::open(&path).unwrap();
         assert!(watch.gap().is_some());

@@ -232,7 +232,7 @@ mod tests {
 
         let mut first = File::create(&path).unwrap();
         first.write_all(b"a\nb").unwrap();
-        assert_eq!(lines(&mut tail), ["a"]);
+        assert_eq!(lines(&mut tail), ["a"], "the second line has no end yet");
         first.write_all(b"c\n").unwrap();
         assert_eq!(lines(&mut tail), ["bc"]);
 

@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(find(at, from).inode, 0, "nobody has accepted it");
 
         let there = listener.accept().unwrap();
-        assert_ne!(find(at, from).inode, 0);
+        assert_ne!(find(at, from).inode, 0, "an accepted connection has an inode");
         assert_eq!(find(at, "0.0.0.0:0".parse().unwrap()).state, SocketState::Listening);
         drop(there);
     }

@@ -101,7 +101,7 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
     snapshot.tables = vec![(MACHINE, vec![entry(b, a, 21), entry(a, b, 22)])];
     snapshot.holders = [(21, vec![Holder::Node(process(2, 200))])].into();
     snapshot.holders.insert(22, vec![Holder::Harness]);
-    assert_eq!(found(&snapshot), Vec::<String>::new());
+    assert_eq!(found(&snapshot), Vec::<String>::new(), "a connection to the harness is no leak");
 
     snapshot.holders.insert(22, vec![Holder::Node(process(1, 100))]);
     let wanted = "n1 (process 100) is connected to n2 (process 200) past the proxies, \
@@ -336,7 +336,10 @@ fn a_process_that_has_left_its_node_is_seen_by_its_sockets() {
 
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(stray), nix::sys::signal::Signal::SIGKILL)
         .unwrap();
-    assert!(seen_below([&nodes[0], &nodes[1]], None, Some(supervisor.pid())).is_ok());
+    assert!(
+        seen_below([&nodes[0], &nodes[1]], None, Some(supervisor.pid())).is_ok(),
+        "the leak ends with the process"
+    );
 }
 
 #[test]

@@ -95,13 +95,25 @@ mod tests {
             + &line([10, 0, 0, 0], [255, 0, 0, 0]);
 
         let mut taken = routes(&table);
-        assert_eq!(taken, [subnet("10.0.0.0/8")]);
+        assert_eq!(taken, [subnet("10.0.0.0/8")], "the routes for /0 and /1 are default routes");
 
         taken.push(subnet("100.64.3.128/25"));
         let first: Vec<Subnet> = free(&taken, 2).take(2).collect();
-        assert_eq!(first, [subnet("100.64.2.0/24"), subnet("100.64.4.0/24")]);
-        assert_eq!(free(&[], u32::MAX).nth(1), Some(subnet("10.128.0.0/24")));
-        assert_eq!(free(&[subnet("0.0.0.0/1"), subnet("128.0.0.0/1")], 0).next(), None);
+        assert_eq!(
+            first,
+            [subnet("100.64.2.0/24"), subnet("100.64.4.0/24")],
+            "100.64.3.0/24 overlaps a taken subnet"
+        );
+        assert_eq!(
+            free(&[], u32::MAX).nth(1),
+            Some(subnet("10.128.0.0/24")),
+            "the search wraps around after the last subnet"
+        );
+        assert_eq!(
+            free(&[subnet("0.0.0.0/1"), subnet("128.0.0.0/1")], 0).next(),
+            None,
+            "the two halves cover every address"
+        );
     }
 
     #[test]

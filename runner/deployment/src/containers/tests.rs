@@ -104,7 +104,8 @@ fn fixed_addresses_are_kept_and_a_fixed_subnet_in_use_is_named() {
     let addresses = layout(&project, "10.6.0.0/16", "").unwrap().addresses;
     assert_eq!(
         addresses.values().map(|by_network| by_network["net"].octets()[3]).collect::<Vec<_>>(),
-        [2, 3, 4, 5, 6]
+        [2, 3, 4, 5, 6],
+        "the gateway takes .1, and `db`, the second container, keeps .3"
     );
 
     let failure = layout(&project, "10.5.0.0/16", "").unwrap_err();
@@ -123,7 +124,11 @@ fn fixed_addresses_are_kept_and_a_fixed_subnet_in_use_is_named() {
 fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
     let project = project();
     let layout = layout(&project, "10.128.0.0/24", "10.128.1.0/24").unwrap();
-    assert_eq!(volumes::of_nodes(&project), [("data", NodeId(1))].into());
+    assert_eq!(
+        volumes::of_nodes(&project),
+        [("data", NodeId(1))].into(),
+        "only `data` belongs to one node and is not external or of another driver"
+    );
 
     let file = Override {
         project: &project,
@@ -145,13 +150,21 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
         db["networks"]["net"],
         json!({"ipv4_address": "10.128.2.3", "aliases": ["db", "main", "db.shop", "main.shop"]})
     );
-    assert_eq!(db["volumes"][0]["source"], "/a$$b");
+    assert_eq!(db["volumes"][0]["source"], "/a$$b", "Compose would expand a single dollar sign");
     assert!(db["volumes"].as_array().unwrap().contains(&json!("/mine:/conf:ro")));
     assert_eq!((&db["dns"], &net["internal"]), (&json!(["10.128.2.1"]), &json!(false)));
 
     let has_library = |service: &Value| service["volumes"].to_string().contains("libvoidstar.so");
-    assert_eq!([db, &file["services"]["peer"]].map(has_library), [true, false]);
-    assert_eq!(file["services"]["peer"].get("networks"), None);
+    assert_eq!(
+        [db, &file["services"]["peer"]].map(has_library),
+        [true, false],
+        "only `db` was given a library"
+    );
+    assert_eq!(
+        file["services"]["peer"].get("networks"),
+        None,
+        "the file cannot give replicas different addresses"
+    );
 
     assert_eq!(net["driver_opts"], json!({"parent": "up0", "macvlan_mode": "vepa"}));
     assert_eq!(net["ipam"]["config"][0]["subnet"], "10.128.2.0/24");
@@ -221,7 +234,11 @@ fn a_container_starts_when_all_replicas_of_its_dependencies_are_far_enough() {
     let project = project();
     let containers = containers(Path::new(""));
     let mut startup = Startup::new(&project, &containers, &policies(["always"; 5]));
-    assert_eq!(startup.due(Instant::now()), [1, 3, 4]);
+    assert_eq!(
+        startup.due(Instant::now()),
+        [1, 3, 4],
+        "`db` and both replicas of `peer` depend on nothing"
+    );
 
     // Each step: a container, its state, and the containers that are due afterwards.
     let steps: [(usize, ContainerState, &[usize]); 9] = [
@@ -338,7 +355,11 @@ fn a_job_is_awaited_for_a_while_and_health_only_if_no_setup_follows() {
 
         let health: &[_] = if has_setup { &[] } else { &[(1, "become healthy")] };
         assert_eq!(startup.awaited(before), [&[(0, "complete")], health].concat());
-        assert_eq!(startup.awaited(Instant::now() + LIMIT), health);
+        assert_eq!(
+            startup.awaited(Instant::now() + LIMIT),
+            health,
+            "the job is no longer awaited after the limit"
+        );
     }
 }
 
@@ -389,7 +410,11 @@ fn only_dead_runs_are_removed_and_only_by_label() {
     let docker = fake(folder.path(), &body);
     let runs = leftovers(&docker).unwrap();
     let dead = runs.iter().filter(|(_, run)| matches!(run, Leftover::Dead(_)));
-    assert_eq!((runs.len(), dead.count()), (4, 1));
+    assert_eq!(
+        (runs.len(), dead.count()),
+        (4, 1),
+        "one run is alive, one still has a container running, and one has an unknown owner"
+    );
 
     let Leftover::Dead(removal) = &runs["old"] else { panic!("{runs:?}") };
     let removed: Vec<Kind> =
@@ -463,15 +488,19 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     let write = |name: &str| std::fs::write(folder.path().join(name), "2").unwrap();
 
     live(&|| assert!(launcher.signal(node, NodeSignal::Kill).is_ok())).unwrap();
-    assert!(launcher.signal(node, NodeSignal::Kill).is_err());
+    assert!(launcher.signal(node, NodeSignal::Kill).is_err(), "the container no longer runs");
 
     live(&|| write("end")).unwrap();
     assert!(launcher.audit(&BTreeMap::new, None).is_ok());
 
     assert!(live(&|| write("lost")).unwrap_err().to_string().contains("db-1 was lost"));
-    assert!(launcher.audit(&BTreeMap::new, None).is_err());
+    assert!(launcher.audit(&BTreeMap::new, None).is_err(), "the engine has lost a node");
 
-    assert_eq!(*exits.lock(), [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)]);
+    assert_eq!(
+        *exits.lock(),
+        [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)],
+        "the lost container reports no exit"
+    );
     assert_eq!(
         std::fs::read_to_string(&launcher.containers()[0].log).unwrap(),
         "started\n".repeat(3)

@@ -158,7 +158,11 @@ mod tests {
                 Kept { policy: RestartPolicy { name: name.to_owned() }, ..Kept::default() };
             let phase = |_| Phase::Ended(Some(ExitStatus::Code(code)));
             let now = Instant::now();
-            assert_ne!(kept.next(phase, now), Some(Action::Restart));
+            assert_ne!(
+                kept.next(phase, now),
+                Some(Action::Restart),
+                "a restart comes only after the pause"
+            );
             assert_eq!(kept.next(phase, now + RESTART_PAUSE), wanted, "{name} {code}");
         }
     }

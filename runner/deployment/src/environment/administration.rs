@@ -537,9 +537,13 @@ mod tests {
     #[test]
     fn the_latest_settled_configuration_and_the_highest_leader_count() {
         let told = views(&[(3, true, 5, true), (4, true, 7, false), (4, false, 6, true)]);
-        assert_eq!(leader(&told).unwrap().1.member.node, NodeId(2));
+        assert_eq!(leader(&told).unwrap().1.member.node, NodeId(2), "n2 leads in the highest term");
         let settled = latest_configuration(&told).unwrap();
-        assert_eq!((settled.index, settled.voters[0].node), (6, NodeId(3)));
+        assert_eq!(
+            (settled.index, settled.voters[0].node),
+            (6, NodeId(3)),
+            "the configuration with index 7 is not settled"
+        );
 
         assert!(latest_configuration(&views(&[(1, true, 5, false)])).is_none());
 
@@ -561,8 +565,11 @@ mod tests {
             let voters = vec![Member { node: NodeId(node), life: 0 }];
             Members { index, voters, learners: Vec::new() }
         };
-        assert!(is_current(&of(7, 1), &of(6, 2)) && is_current(&of(5, 1), &of(6, 1)));
-        assert!(!is_current(&of(5, 1), &of(6, 2)));
+        assert!(
+            is_current(&of(7, 1), &of(6, 2)) && is_current(&of(5, 1), &of(6, 1)),
+            "a higher index or the same members count as current"
+        );
+        assert!(!is_current(&of(5, 1), &of(6, 2)), "other members at a lower index are outdated");
     }
 
     #[test]
@@ -570,10 +577,19 @@ mod tests {
         let leads = (4, true, 1, true);
         let follows = (4, false, 1, true);
         let ahead = (5, false, 1, true);
-        assert!(has_current_leader(&views(&[follows, leads]), 3));
-        assert!(!has_current_leader(&views(&[follows, leads]), 4));
-        assert!(!has_current_leader(&views(&[follows, follows]), 3));
-        assert!(!has_current_leader(&views(&[ahead, leads]), 3));
+        assert!(
+            has_current_leader(&views(&[follows, leads]), 3),
+            "two of three nodes are a majority"
+        );
+        assert!(
+            !has_current_leader(&views(&[follows, leads]), 4),
+            "two of four nodes are no majority"
+        );
+        assert!(!has_current_leader(&views(&[follows, follows]), 3), "no node leads");
+        assert!(
+            !has_current_leader(&views(&[ahead, leads]), 3),
+            "a follower has seen a later term than the leader"
+        );
     }
 
     #[test]
@@ -587,6 +603,6 @@ mod tests {
         assert_eq!(next(&[1, 3, 4]), Some(Change::KeepVoters(vec![member(2)])));
         assert_eq!(next(&[3, 4]), Some(Change::Remove(member(3))));
         assert_eq!(next(&[4, 5]), Some(Change::Remove(member(4))));
-        assert_eq!(next(&[5]), None);
+        assert_eq!(next(&[5]), None, "n5 is no member");
     }
 }

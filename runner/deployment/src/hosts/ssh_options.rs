@@ -94,12 +94,16 @@ mod tests {
         };
         let of = |host: &str| with_options(&[host.to_owned()], None, 2, &jumps_of).join(" ");
 
-        assert_eq!(of("near").matches("ControlMaster=no").count(), 1);
+        assert_eq!(
+            of("near").matches("ControlMaster=no").count(),
+            1,
+            "a host without jumps is one hop"
+        );
         let far = of("db");
 
         // The two jump hosts and `db` are three hops.
         assert_eq!(far.matches("ControlMaster=no").count(), 3, "{far}");
         assert!(far.contains("[%%h]:%%p") && far.ends_with(" '-p2222' '--' 'ada@::1' db"), "{far}");
-        assert!(of("circle").contains("-Jcircle"));
+        assert!(of("circle").contains("-Jcircle"), "a circle of jumps is left to `ssh` in the end");
     }
 }

@@ -321,7 +321,7 @@ mod tests {
         let (folder, path, content) = live_log();
         let choose =
             |reach, seed| Place::choose(&Confined::entry(folder.path()), reach, seed).unwrap();
-        assert!(choose(DamageScope::AtRest, 1).is_none());
+        assert!(choose(DamageScope::AtRest, 1).is_none(), "the only file is live");
 
         let mut offsets = BTreeSet::new();
         for seed in 0..30 {

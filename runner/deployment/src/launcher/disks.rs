@@ -366,7 +366,7 @@ mod tests {
         for seed in 0..20 {
             let disks = set(folder.path());
             let flipped = disks.flip(NodeId(1), seed).unwrap().unwrap();
-            assert_eq!(flipped.file, "old");
+            assert_eq!(flipped.file, "old", "the three newest files count as live");
             assert!(flipped.offset < 200_000 - 64 * 1024, "{flipped:?}");
 
             let bytes = std::fs::read(folder.path().join("old")).unwrap();
@@ -490,7 +490,11 @@ mod tests {
         for name in ["a", "b", "c"] {
             std::fs::write(folder.path().join(name), "x").unwrap();
         }
-        assert_eq!(set(folder.path()).flip(NodeId(1), 1).unwrap(), None);
+        assert_eq!(
+            set(folder.path()).flip(NodeId(1), 1).unwrap(),
+            None,
+            "three files all count as live"
+        );
         assert!(
             set(folder.path())
                 .request(NodeId(1), DiskCommand::Look)

@@ -156,7 +156,11 @@ fn an_intent_does_not_outlive_its_process() {
     assert!(process_log.exited(exit(ExitStatus::Signal(9))));
     process_log.spawned(NODE, 43);
     assert!(process_log.exited(ProcessExit { pid: 43, ..exit(ExitStatus::Signal(9)) }));
-    assert_eq!(process_log.exits()[1].cause, ExitCause::Unexplained);
+    assert_eq!(
+        process_log.exits()[1].cause,
+        ExitCause::Unexplained,
+        "the kill was meant for the earlier process"
+    );
 }
 
 #[test]
@@ -204,16 +208,16 @@ fn an_exit_may_be_heard_of_before_the_start() {
     let mut process_log = process_log();
     assert!(process_log.exited(exit(ExitStatus::Code(1))));
     let early = ProcessExit { pid: 50, ..exit(ExitStatus::Code(3)) };
-    assert!(!process_log.exited(early));
+    assert!(!process_log.exited(early), "the process is not registered yet");
     process_log.spawned(NODE, 50);
-    assert_eq!(process_log.pid(NODE), None);
+    assert_eq!(process_log.pid(NODE), None, "the process had ended before it was registered");
     assert_eq!(process_log.exits()[1].status, ExitStatus::Code(3));
 }
 
 #[test]
 fn a_node_is_live_while_it_serves_and_is_not_paused() {
     let mut process_log = process_log();
-    assert!(process_log.live().is_empty());
+    assert!(process_log.live().is_empty(), "the node is not ready yet");
 
     let address = "127.0.0.1:1".parse().expect("an address");
     let addresses = NodeAddresses { peer: address, client: address };

@@ -260,7 +260,11 @@ mod tests {
         fs::remove_file(&block).unwrap();
 
         let are_read = watched.iter().map(|file| file.is_read(|| vec![block.clone()]));
-        assert_eq!(Vec::from_iter(are_read), [true, false]);
+        assert_eq!(
+            Vec::from_iter(are_read),
+            [true, false],
+            "newest first: the block was read again, and the messages were only appended to"
+        );
     }
 
     #[test]

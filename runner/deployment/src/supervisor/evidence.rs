@@ -100,9 +100,13 @@ mod tests {
     #[test]
     fn processor_time_is_told_in_hundredths() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 100 0 0 0 12 30 0 0 20 0 1 0 5 6 7";
-        assert_eq!(cpu_of(stat), Some(Duration::from_millis(420)));
-        assert_eq!(cpu_of("7 (a) S 1"), None);
-        assert_eq!(stopped_and_cpu(i32::MAX), None);
+        assert_eq!(
+            cpu_of(stat),
+            Some(Duration::from_millis(420)),
+            "12 ticks of user time and 30 of system time, at 10 ms each"
+        );
+        assert_eq!(cpu_of("7 (a) S 1"), None, "the line is too short");
+        assert_eq!(stopped_and_cpu(i32::MAX), None, "no process has this ID");
     }
 
     #[test]

@@ -58,12 +58,16 @@ mod tests {
         let mut stop_schedule = StopSchedule::start(CpuShare { run_ms: 20, stop_ms: 80 }, start);
 
         assert_eq!(stop_schedule.left_ms(at(1)), 19);
-        assert_eq!(stop_schedule.next_signal(at(19)), None);
+        assert_eq!(stop_schedule.next_signal(at(19)), None, "the process runs for 20 ms");
         assert_eq!(stop_schedule.next_signal(at(20)), Some(Signal::SIGSTOP));
-        assert_eq!(stop_schedule.next_signal(at(99)), None);
+        assert_eq!(stop_schedule.next_signal(at(99)), None, "the stop lasts 80 ms");
         assert_eq!(stop_schedule.next_signal(at(150)), Some(Signal::SIGCONT), "late");
         assert_eq!(stop_schedule.next_signal(at(169)), None, "and yet a whole turn");
         assert_eq!(stop_schedule.next_signal(at(170)), Some(Signal::SIGSTOP));
-        assert_eq!((stop_schedule.left_ms(at(170)), stop_schedule.left_ms(at(300))), (80, 0));
+        assert_eq!(
+            (stop_schedule.left_ms(at(170)), stop_schedule.left_ms(at(300))),
+            (80, 0),
+            "a whole stop is left at its start, and nothing after its end"
+        );
     }
 }

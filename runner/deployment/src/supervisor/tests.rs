@@ -14,7 +14,11 @@ fn a_process_does_not_inherit_the_exit_of_an_earlier_one_with_its_id() {
     };
 
     for (id, status) in [(1, ExitStatus::Code(3)), (2, ExitStatus::Code(4))] {
-        assert_eq!(status_after(Notice::Spawned { id, pid }), None);
+        assert_eq!(
+            status_after(Notice::Spawned { id, pid }),
+            None,
+            "a new process has no exit yet"
+        );
         assert_eq!(status_after(Notice::Exited { node: NodeId(1), pid, status }), Some(status));
     }
 }

@@ -303,6 +303,6 @@ mod tests {
         assert_eq!(inside.len(), MAX_CONNECTIONS + 4, "two of the six keep waiting");
 
         inside.iter().for_each(close);
-        assert_eq!(arrivals(&node).await.len(), 2);
+        assert_eq!(arrivals(&node).await.len(), 2, "the two that waited are served now");
     }
 }

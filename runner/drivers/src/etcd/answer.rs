@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(codes.len(), TABLE.len());
         let messages: Vec<_> = TABLE.iter().flat_map(|row| row.messages).collect();
         assert_eq!(messages.iter().collect::<BTreeSet<_>>().len(), messages.len());
-        assert!(TABLE.iter().all(|row| row.about.len() > 20));
+        assert!(TABLE.iter().all(|row| row.about.len() > 20), "each row has an explanation");
     }
 
     /// The list of definite errors is repeated here on purpose, so that no error becomes definite
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn what_makes_no_revision_says_so() {
         let deleted = |deleted| of_delete(&DeleteRangeResponse { header: head(3), deleted }).wrote;
-        assert!(deleted(1) && !deleted(0));
+        assert!(deleted(1) && !deleted(0), "deleting an absent key writes nothing");
         let txn =
             |succeeded| of_txn(&TxnResponse { header: head(3), succeeded, responses: Vec::new() });
         assert_eq!((txn(true).answer, txn(true).wrote), (KvAnswer::Swapped, true));

@@ -413,7 +413,10 @@ mod tests {
             (system.unwrap() as &dyn std::any::Any).downcast_ref::<Etcd>().unwrap()
         };
         assert!(std::ptr::eq(of("bin/etcd", None), of("bin/etcd", None)));
-        assert!(!std::ptr::eq(of("bin/etcd", None), of("bin/etcd", Some("--v=1"))));
+        assert!(
+            !std::ptr::eq(of("bin/etcd", None), of("bin/etcd", Some("--v=1"))),
+            "other arguments make another system"
+        );
         assert!(of("bin/etcd", None).path().is_absolute());
         assert_eq!(of("etcd-3.5", None).path(), Path::new("etcd-3.5"), "on the path");
     }
@@ -433,7 +436,10 @@ mod tests {
 
         let odd =
             Timing { heartbeat: Duration::from_micros(7500), ..ON_PATH.profile().nodes.timing };
-        assert!(check_timing(odd).is_err() && check_timing(ON_PATH.profile().nodes.timing).is_ok());
+        assert!(
+            check_timing(odd).is_err() && check_timing(ON_PATH.profile().nodes.timing).is_ok(),
+            "etcd takes only whole milliseconds"
+        );
     }
 
     #[test]

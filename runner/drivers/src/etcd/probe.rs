@@ -231,7 +231,7 @@ mod tests {
         };
 
         let wanted = BTreeMap::from([(u64::MAX, NodeId(1)), (5, NodeId(300)), (8, NodeId(2))]);
-        assert_eq!(nodes(&list, None), wanted);
+        assert_eq!(nodes(&list, None), wanted, "a foreign subnet and a Unix socket name no node");
         let hosts = Arc::new([("10.78.0.3".to_owned(), NodeId(4))].into());
         assert_eq!(nodes(&list, Some(&hosts))[&6], NodeId(4));
     }
@@ -254,6 +254,6 @@ mod tests {
         assert_eq!(view(&status, None).unwrap().role, Role::Follower);
 
         status.header = None;
-        assert!(view(&status, None).is_err());
+        assert!(view(&status, None).is_err(), "without a header, the member's own ID is unknown");
     }
 }

@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn lines_are_cut_wherever_the_reads_fall() {
         let mut splitter = LineSplitter::default();
-        assert_eq!(splitter.push(b"ab"), []);
+        assert_eq!(splitter.push(b"ab"), [], "the line has no end yet");
         assert_eq!(splitter.push(b"c\n\nde\nf"), [whole("abc"), whole(""), whole("de")]);
         assert_eq!(splitter.push(b"\n"), [whole("f")]);
         assert_eq!(splitter.rest(), None);

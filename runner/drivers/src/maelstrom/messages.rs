@@ -109,8 +109,16 @@ mod tests {
         assert_eq!((content.values, content.asks), (vec!["69".to_owned()], Some(4)));
 
         let weight = |body: &str| describe(format!(r#"{{"body":{body}}}"#).as_bytes()).weight;
-        assert_eq!(weight(r#"{"type":"append_entries","entries":[]}"#), Weight::Routine);
+        assert_eq!(
+            weight(r#"{"type":"append_entries","entries":[]}"#),
+            Weight::Routine,
+            "an append without entries is a heartbeat"
+        );
         assert_eq!(weight(r#"{"type":"RequestVote"}"#), Weight::Notable);
-        assert_eq!(describe(br#"{"src":"n0","body":{"all":[5,6"#).values, ["5", "6"]);
+        assert_eq!(
+            describe(br#"{"src":"n0","body":{"all":[5,6"#).values,
+            ["5", "6"],
+            "a line that was cut is read as text"
+        );
     }
 }

@@ -143,7 +143,7 @@ mod tests {
             let original = Member { node: NodeId(node), life };
             assert_eq!(decode_id(encode_id(original)), Some(original));
         }
-        assert_eq!((decode_id(0), decode_id(2000)), (None, None));
+        assert_eq!((decode_id(0), decode_id(2000)), (None, None), "neither number names a node");
     }
 
     #[test]

@@ -224,7 +224,7 @@ mod tests {
     fn codes_are_distinct_and_explained() {
         let codes: BTreeSet<_> = TABLE.iter().map(|row| row.code).collect();
         assert_eq!(codes.len(), TABLE.len());
-        assert!(TABLE.iter().all(|row| row.about.len() > 20));
+        assert!(TABLE.iter().all(|row| row.about.len() > 20), "each row has an explanation");
     }
 
     /// An error's code alone decides whether it is definite. The reason is ignored, since a later
@@ -243,7 +243,7 @@ mod tests {
             ] {
                 let trouble = of_error(error(code, reason));
                 assert_eq!(trouble.row.class, class, "{code:?} {reason:?}");
-                assert_eq!(trouble.leader, 3);
+                assert_eq!(trouble.leader, 3, "the hint at the leader is passed on");
             }
         }
 

@@ -191,6 +191,9 @@ mod tests {
 
         let answers =
             |term| described(term, Body::AppendAccepted(AppendAccepted { matched: 12 })).answers;
-        assert!(append.asks == answers(3) && append.asks != answers(4));
+        assert!(
+            append.asks == answers(3) && append.asks != answers(4),
+            "only an answer of the same term matches the append"
+        );
     }
 }

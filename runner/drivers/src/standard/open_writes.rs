@@ -65,7 +65,13 @@ mod tests {
         writes.close(&writes.begin(Some("k"), &json!(1)));
         drop(writes.begin(Some("k"), &json!(2)));
 
-        assert!(!writes.begin(Some("k"), &json!(1)).may_be_redundant(None));
-        assert!(writes.begin(Some("k"), &json!(2)).may_be_redundant(None));
+        assert!(
+            !writes.begin(Some("k"), &json!(1)).may_be_redundant(None),
+            "the earlier write of 1 was closed"
+        );
+        assert!(
+            writes.begin(Some("k"), &json!(2)).may_be_redundant(None),
+            "the earlier write of 2 was only dropped"
+        );
     }
 }

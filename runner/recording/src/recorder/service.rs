@@ -104,6 +104,9 @@ mod tests {
         assert!(!service.is_write("poll", &Value::Null));
         assert!(!service.is_write("txn", &json!([["r", 1, null]])));
         assert!(service.is_write("txn", &json!([["r", 1, null], ["append", 1, 2]])));
-        assert!(service.is_write("send", &Value::Null));
+        assert!(
+            service.is_write("send", &Value::Null),
+            "a function that is not listed as a read counts as a write"
+        );
     }
 }

@@ -77,7 +77,11 @@ fn times_are_strictly_increasing_over_all_threads() {
     });
 
     let seen = lines(&mut file);
-    assert_eq!(seen.len(), 1601);
+    assert_eq!(
+        seen.len(),
+        1601,
+        "four threads record 200 operations of two events each, and the nemesis one event"
+    );
     for (place, pair) in seen.windows(2).enumerate() {
         assert!(pair[0]["time"].as_u64() < pair[1]["time"].as_u64(), "{pair:?}");
         assert_eq!(pair[0]["index"], json!(place));
@@ -95,7 +99,7 @@ fn events_stay_in_memory_only_where_they_are_wanted() {
         recorder.complete(call, &Completion::Ok(json!(value)), None).unwrap();
     }
 
-    assert_eq!((recorder.len(), recorder.keys()), (6, 1));
+    assert_eq!((recorder.len(), recorder.keys()), (6, 1), "three writes of one key are six events");
     assert!(recorder.events_from(0).is_empty());
     assert!(recorder.lock().events.is_none());
 }
@@ -105,7 +109,7 @@ fn a_tie_is_moved_by_one_nanosecond() {
     assert_eq!(next_timestamp(0, None), 0);
     assert_eq!(next_timestamp(7, Some(6)), 7);
     assert_eq!(next_timestamp(7, Some(7)), 8);
-    assert_eq!(next_timestamp(7, Some(9)), 10);
+    assert_eq!(next_timestamp(7, Some(9)), 10, "the time never goes back");
 }
 
 #[test]

@@ -196,14 +196,18 @@ mod tests {
     #[test]
     fn proc_stat_is_read_field_by_field() {
         let from = CpuTicks::parse("cpu  10 0 10 70 10 0 0 0 0 0\ncpu0 1 2 3").unwrap();
-        assert_eq!(from, CpuTicks { total: 100, idle: 80, steal: 0 });
+        assert_eq!(
+            from,
+            CpuTicks { total: 100, idle: 80, steal: 0 },
+            "waiting for I/O counts as idle"
+        );
 
         let to = CpuTicks::parse("cpu  60 0 10 100 10 0 0 20 0 0").unwrap();
         let used = to.since(from);
         assert_eq!((used.share(used.idle), used.share(used.steal)), (0.3, 0.2));
 
         assert_eq!(CpuTicks::parse("intr 1 2 3"), None);
-        assert_eq!(CpuTicks::parse("cpu 1 2"), None);
+        assert_eq!(CpuTicks::parse("cpu 1 2"), None, "the line has too few fields");
     }
 
     fn sample_of(delays_ms: &[u64]) -> Stalls {
@@ -232,8 +236,15 @@ mod tests {
     fn one_long_stall_of_a_host_starves_the_run() {
         let of_host =
             |stall_max_ms| Stalls::from_host(Stalls { stall_max_ms, ..Stalls::default() });
-        assert_eq!([of_host(499.0).starved, of_host(500.0).starved], [false, true]);
-        assert!(Stalls::from_host(sample_of(&[195; 10])).starved);
+        assert_eq!(
+            [of_host(499.0).starved, of_host(500.0).starved],
+            [false, true],
+            "a single stall starves the run from 500 ms on"
+        );
+        assert!(
+            Stalls::from_host(sample_of(&[195; 10])).starved,
+            "shorter delays starve the run if they last"
+        );
     }
 
     #[test]

@@ -121,6 +121,6 @@ mod tests {
         {
             assert!(is_given(&choice, &request(words)), "{words}");
         }
-        assert!(!is_given(&choice, &request("-- --a-b-c=2")));
+        assert!(!is_given(&choice, &request("-- --a-b-c=2")), "`--a-b-c` is another option");
     }
 }

@@ -28,7 +28,11 @@ fn consecutive_seeds_share_out_all_values() {
         }
     }
 
-    assert_eq!(deal(&[1, 2, 3], 1, Seed(u64::MAX), 0).len(), 1);
+    assert_eq!(
+        deal(&[1, 2, 3], 1, Seed(u64::MAX), 0).len(),
+        1,
+        "the largest seed does not overflow"
+    );
 }
 
 #[test]
@@ -36,7 +40,11 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
     let mut played = BTreeSet::new();
     for seed in 0..(all().len() as u64 - 7).div_ceil(3) {
         let (chosen, left) = some_of_all(all(), false, Duration::from_secs(30), Seed(seed));
-        assert_eq!((chosen.len(), left.len()), (10, all().len() - 10));
+        assert_eq!(
+            (chosen.len(), left.len()),
+            (10, all().len() - 10),
+            "30 s fit ten classes: the seven core classes and three others"
+        );
         for core in ["partition", "kill", "pause", "power-loss", "slow", "transfer", "snapshot"] {
             assert!(chosen.contains(&core.to_owned()), "{core}");
         }
@@ -52,7 +60,11 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         super::TIME_PER_CLASS * u32::try_from(all().len()).unwrap(),
         Seed(1),
     );
-    assert_eq!((chosen.len(), left.len()), (all().len(), 0));
+    assert_eq!(
+        (chosen.len(), left.len()),
+        (all().len(), 0),
+        "with enough time, no class is left out"
+    );
 }
 
 #[test]
@@ -61,8 +73,11 @@ fn half_of_all_clusters_have_five_nodes() {
         (0..60).filter_map(|seed| nodes(super::SIZES, Seed(seed), |_| true)).collect();
     let count = |size| sizes.iter().filter(|drawn| **drawn == size).count();
     assert_eq!([3, 4, 5, 6].map(count), [10, 10, 30, 10]);
-    assert!((0..60).all(|seed| nodes(super::SIZES, Seed(seed), |size| size < 4) == Some(3)));
-    assert_eq!(nodes(super::SIZES, Seed(1), |_| false), None);
+    assert!(
+        (0..60).all(|seed| nodes(super::SIZES, Seed(seed), |size| size < 4) == Some(3)),
+        "3 is the only size that is allowed"
+    );
+    assert_eq!(nodes(super::SIZES, Seed(1), |_| false), None, "no size is allowed");
 }
 
 #[test]

@@ -306,7 +306,7 @@ mod tests {
             Machines { hosts: hosts.into(), ..Machines::default() }.admit_distance()
         };
 
-        assert!(admit(400).is_ok());
+        assert!(admit(400).is_ok(), "400 ms is the longest round trip that is allowed");
         let refusal = admit(401).unwrap_err().to_string();
         assert!(refusal.contains("to the host far takes 401.0 ms"), "{refusal}");
     }

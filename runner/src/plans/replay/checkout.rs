@@ -109,6 +109,9 @@ mod tests {
             assert_eq!(moved.program, Some(at(expected).join("db")));
             assert_eq!(moved.arguments, [format!("lib={}/lib", at(expected).display())]);
         }
-        assert!(plan.in_checkout(&at("a/ci"), &at("c")).is_none());
+        assert!(
+            plan.in_checkout(&at("a/ci"), &at("c")).is_none(),
+            "this checkout lacks the system's file"
+        );
     }
 }

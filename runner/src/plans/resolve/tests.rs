@@ -109,12 +109,19 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
         plan.check().unwrap();
 
         plan.rounds[0].schedule.entries[0].same_as = Some(99);
-        assert!(plan.check().is_err());
+        assert!(plan.check().is_err(), "no entry has the id 99");
     }
 
     leases.sort_unstable();
-    assert_eq!(leases, [&[None; 4][..], &[Some(50_000); 8]].concat());
-    assert!(!resolve("--faults all --election 300ms").unwrap().varies_snapshots);
+    assert_eq!(
+        leases,
+        [&[None; 4][..], &[Some(50_000); 8]].concat(),
+        "two of three seeds use lease reads"
+    );
+    assert!(
+        !resolve("--faults all --election 300ms").unwrap().varies_snapshots,
+        "with a given election timeout, the rounds are not fast"
+    );
 }
 
 /// Some disk faults need small log segments. With large ones, a node needs no new space while its
@@ -122,7 +129,7 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
 #[test]
 fn nodes_turn_to_new_files_every_second_or_so_under_faults_of_the_disk() {
     let segment = |words: &str| resolve(words).unwrap().segment_bytes;
-    assert_eq!(segment("--faults kill"), 4 << 20);
+    assert_eq!(segment("--faults kill"), 4 << 20, "without disk faults, the segments stay large");
     if let Err(why) = faults::disk::namespace::probe() {
         return writeln!(std::io::stderr(), "skipped [root]: {why}").unwrap();
     }
@@ -138,12 +145,20 @@ fn leases_are_declared_by_a_flag_or_by_a_bug_that_needs_them() {
         let plan = resolve(words).unwrap();
         (plan.lease_drift_ppm, plan.fault_budget.drift_ppm)
     };
-    assert_eq!(drift("--faults clock"), (None, 50_000));
-    assert_eq!(drift("--faults clock --lease-drift 200"), (Some(200), 200));
+    assert_eq!(
+        drift("--faults clock"),
+        (None, 50_000),
+        "without leases, the budget keeps its usual drift"
+    );
+    assert_eq!(
+        drift("--faults clock --lease-drift 200"),
+        (Some(200), 200),
+        "a declared drift lowers the budget"
+    );
     assert_eq!(drift("--lease-drift 400000"), (Some(400_000), 50_000), "it claims no more");
     assert_eq!(drift("--bug lease-wall-clock"), (Some(50_000), 50_000));
     assert_eq!(drift("--bug lease-wall-clock --lease-drift 300"), (Some(300), 300));
-    assert_eq!(drift("--bug local-read"), (None, 50_000));
+    assert_eq!(drift("--bug local-read"), (None, 50_000), "this bug needs no leases");
 }
 
 #[test]
@@ -461,7 +476,11 @@ fn shards_change_the_defaults_and_add_their_faults() {
     let has = |plan: &Plan, class: &str| plan.faults.iter().any(|chosen| chosen == class);
     assert!(has(&plan, "split") && has(&plan, "move") && !has(&plan, "restore"));
     assert!(plan.omitted.iter().any(|omission| omission.reason.contains("refuses backups")));
-    assert_eq!((plan.nodes, plan.keys, plan.rate_per_second), (5, 18, 100));
+    assert_eq!(
+        (plan.nodes, plan.keys, plan.rate_per_second),
+        (5, 18, 100),
+        "shards default to five nodes, three keys a shard and a lower rate"
+    );
     assert_eq!(resolve("--bug moved-range-serves").unwrap().clients, plan.clients);
     assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));
     assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
@@ -482,8 +501,16 @@ fn a_bug_of_a_layer_turns_the_layer_on() {
     assert_eq!(layers("--workload append --bug prepare-not-durable"), Ok((Some(4), None, 5)));
     assert_eq!(layers("--bug moved-range-serves --shards 2"), Ok((Some(2), None, 5)));
     assert_eq!(layers("--bug relay-acks-for-others"), Ok((None, Some(2), 5)));
-    assert_eq!(layers("--bug relay-acks-for-others --nodes 3"), Ok((None, Some(1), 3)));
-    assert_eq!(layers("--relays 4"), Ok((None, Some(4), 9)));
+    assert_eq!(
+        layers("--bug relay-acks-for-others --nodes 3"),
+        Ok((None, Some(1), 3)),
+        "three nodes leave room for only one relay"
+    );
+    assert_eq!(
+        layers("--relays 4"),
+        Ok((None, Some(4), 9)),
+        "the default number of nodes grows with the relays"
+    );
     assert_eq!(layers("--relays 4 --nodes 25 --faults all"), Ok((None, Some(4), 25)));
 }
 

@@ -93,7 +93,10 @@ mod tests {
     fn nodes_that_are_hit_again_count_once() {
         let again = json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": 1500}},
             "duration_ms": 1000, "target": "minority", "seed": 2});
-        assert!(check(&written(again.clone()), 5, &FIVE).is_err());
+        assert!(
+            check(&written(again.clone()), 5, &FIVE).is_err(),
+            "two separate minorities may be too many nodes"
+        );
 
         let mut same = again;
         same["same_as"] = json!(1);
@@ -127,7 +130,10 @@ mod tests {
             json!({"on-leader-change": {"armed_ms": 2500, "after_ms": 10, "latest_ms": 8000}});
         let schedule = written(json!({"id": 2, "fault": "partition", "trigger": waits,
             "duration_ms": 1000, "target": "leader", "shape": "isolate", "seed": 2}));
-        assert!(check(&schedule, 5, &FIVE).is_err());
+        assert!(
+            check(&schedule, 5, &FIVE).is_err(),
+            "with five nodes, the two faults together may exceed the budget"
+        );
         assert_eq!(check(&schedule, 7, &Budget { down: 4, ..Budget::majority(7) }), Ok(()));
     }
 }

@@ -375,12 +375,17 @@ mod tests {
         let rolling = [3, 8, 13].map(|second| (second, Target::One, false));
         assert_eq!(steps("", 4), rolling);
         assert_eq!(steps(" durable=true", 5), rolling);
-        assert_eq!(steps(" durable=true", 4), [(8, Target::All, false)]);
+        assert_eq!(
+            steps(" durable=true", 4),
+            [(8, Target::All, false)],
+            "a durable system may also restart all nodes at once"
+        );
 
         let both = steps(" survives_downgrade=true", 4);
         assert_eq!(
             Vec::from_iter(both.iter().map(|step| step.2)),
-            [false, false, false, true, true, true]
+            [false, false, false, true, true, true],
+            "three upgrades are followed by three downgrades"
         );
     }
 

@@ -271,8 +271,11 @@ mod tests {
         assert_eq!(refused(-(Errno::ENOENT as i32)).unwrap(), ParsedReply::NoSocket);
         let error = refused(-(Errno::EPERM as i32)).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
-        assert!(refused(0).is_err() && refused(1).is_err() && refused(i32::MIN).is_err());
-        assert!(parse(&message(NLMSG_ERROR, 1, &[0, 0]), 1).is_err());
+        assert!(
+            refused(0).is_err() && refused(1).is_err() && refused(i32::MIN).is_err(),
+            "only ENOENT means that there is no socket"
+        );
+        assert!(parse(&message(NLMSG_ERROR, 1, &[0, 0]), 1).is_err(), "the error code is cut off");
     }
 
     #[test]

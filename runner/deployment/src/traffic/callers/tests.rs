@@ -110,7 +110,7 @@ fn a_caller_is_the_node_whose_processes_hold_its_end() {
     assert_eq!(lab.who(of_late), Some(NodeId(3)));
 
     let CallerStats { found, gone, unknown, p50_us, p99_us } = lab.finder.found();
-    assert_eq!((found, gone, unknown), (3, 0, 0));
+    assert_eq!((found, gone, unknown), (3, 0, 0), "all three lookups found a node");
     assert!(0 < p50_us && p50_us <= p99_us, "{p50_us} {p99_us}");
 }
 
@@ -136,7 +136,11 @@ fn who_is_gone_or_of_no_node_is_nobody() {
     assert_eq!(error, "the kernel does not report who owns a connection");
 
     let found = lab.finder.found();
-    assert_eq!((found.found, found.gone, found.unknown), (1, 2, 1));
+    assert_eq!(
+        (found.found, found.gone, found.unknown),
+        (1, 2, 1),
+        "one lookup found a node, two connections were gone, and one was held by the test"
+    );
 }
 
 #[test]

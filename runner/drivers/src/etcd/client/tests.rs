@@ -279,8 +279,14 @@ async fn answers_are_answers_and_their_revisions_are_told() {
     let short: Vec<_> = told.iter().map(|t| (t.f.as_str(), t.revision, t.wrote)).collect();
     let wanted = [("read", 5, false), ("write", 6, true), ("cas", 7, true), ("cas", 7, false)];
     assert_eq!(short, wanted, "a revision of 0 is none");
-    assert!(told.iter().all(|t| t.node == NodeId(1) && t.key == "k" && t.begin < t.end));
-    assert!(told.windows(2).all(|two| two[0].end < two[1].begin));
+    assert!(
+        told.iter().all(|t| t.node == NodeId(1) && t.key == "k" && t.begin < t.end),
+        "each revision names its node, its key and a span of time"
+    );
+    assert!(
+        told.windows(2).all(|two| two[0].end < two[1].begin),
+        "the operations ran one after another"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -396,7 +402,11 @@ async fn a_watch_keeps_its_stream_through_a_stall_of_the_member() {
     let members = members(ONE, 1, &[]);
     members.script.lock().is_stalled = true;
     let batch = members.client().store(DEADLINE).unwrap().watch("k".to_owned(), 5).await;
-    assert_eq!(batch.unwrap().through, 4);
+    assert_eq!(
+        batch.unwrap().through,
+        4,
+        "without changes, the batch ends just before the first revision asked for"
+    );
     assert!(!members.script.lock().is_stalled);
     assert_eq!(members.calls(), ["n1 Watch"]);
 }

@@ -178,7 +178,11 @@ pub(super) mod tests {
 
         let said = said();
         assert!(said.starts_with("[f00d] not of the protocol: it is empty: ``\n"), "{said}");
-        assert_eq!(said.lines().count() as u64, MAX_MARKS + 1);
+        assert_eq!(
+            said.lines().count() as u64,
+            MAX_MARKS + 1,
+            "one more line says that the rest is not logged"
+        );
         assert!(said.ends_with("\nfurther lines like this are not logged\n"));
     }
 

@@ -130,7 +130,7 @@ mod tests {
         let other = Queue::new("n3".to_owned(), std::sync::Arc::clone(&log));
         (0..=MAX_MESSAGES).for_each(|_| other.push(Vec::new()));
 
-        assert_eq!(queue.try_take(), Some(b"3".to_vec()));
+        assert_eq!(queue.try_take(), Some(b"3".to_vec()), "the three oldest lines were dropped");
         assert_eq!(queue.try_take(), Some(b"4".to_vec()));
 
         log.ended();
@@ -149,11 +149,11 @@ mod tests {
         for letter in [b'a', b'b', b'c'] {
             queue.push(vec![letter; half]);
         }
-        assert_eq!(queue.try_take().map(|line| line[0]), Some(b'b'));
+        assert_eq!(queue.try_take().map(|line| line[0]), Some(b'b'), "only two halves fit");
 
         queue.push(vec![b'd'; 2 * MAX_BYTES]);
         assert_eq!(queue.try_take().map(|line| line[0]), Some(b'd'));
-        assert_eq!(queue.try_take(), None);
+        assert_eq!(queue.try_take(), None, "the oversized line has displaced all others");
 
         queue.push(b"e".to_vec());
         assert_eq!(

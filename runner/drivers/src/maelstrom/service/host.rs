@@ -110,7 +110,11 @@ mod tests {
         assert_eq!(answer, json!({"src": "lin-tso", "dest": "n1", "body": body}));
 
         let asked = ask_one(8).replace("n1", "n2");
-        assert_eq!(ask(&mut two, &asked).await["body"]["ts"], json!(1));
+        assert_eq!(
+            ask(&mut two, &asked).await["body"]["ts"],
+            json!(1),
+            "both nodes draw from one counter"
+        );
 
         drop(companion);
         let mut rest = String::new();

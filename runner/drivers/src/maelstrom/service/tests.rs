@@ -68,7 +68,11 @@ fn timestamps_begin_at_nothing_and_are_given_once() {
         let answer = ask(&mut services, "n2", "lin-tso", json!({"type": "ts"}));
         assert_eq!(answer, json!({"type": "ts_ok", "ts": expected}));
     }
-    assert_eq!(ask(&mut services, "n2", "lin-tso", read("x")), json!(10));
+    assert_eq!(
+        ask(&mut services, "n2", "lin-tso", read("x")),
+        json!(10),
+        "a read is `not-supported` here"
+    );
 }
 
 /// `n1` writes increasing numbers. The other nodes' reads are monotonic. Some are stale, but never

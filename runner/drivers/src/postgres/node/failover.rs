@@ -63,16 +63,28 @@ mod tests {
     fn only_the_most_advanced_replica_of_a_majority_takes_over() {
         let own = (2, Follower, 1, 5);
         assert_eq!(second(&[own, (3, Follower, 1, 5)]), Some(RoleChange::Promote));
-        assert_eq!(second(&[own, (3, Follower, 1, 6)]), None);
-        assert_eq!(second(&[own, (1, Leader, 1, 4)]), None);
-        assert_eq!(second(&[own]), None);
+        assert_eq!(second(&[own, (3, Follower, 1, 6)]), None, "n3 is further ahead");
+        assert_eq!(second(&[own, (1, Leader, 1, 4)]), None, "there still is a primary");
+        assert_eq!(second(&[own]), None, "one node is no majority");
     }
 
     #[test]
     fn of_two_primaries_exactly_one_gives_way() {
         let own = (2, Leader, 2, 5);
-        assert_eq!(second(&[own, (1, Leader, 1, 9), (3, Leader, 2, 9)]), None);
-        assert_eq!(second(&[own, (1, Leader, 2, 1)]), Some(RoleChange::Follow(NodeId(1))));
-        assert_eq!(second(&[own, (3, Leader, 3, 1)]), Some(RoleChange::Follow(NodeId(3))));
+        assert_eq!(
+            second(&[own, (1, Leader, 1, 9), (3, Leader, 2, 9)]),
+            None,
+            "n1 has an older term, and n3 loses the tie"
+        );
+        assert_eq!(
+            second(&[own, (1, Leader, 2, 1)]),
+            Some(RoleChange::Follow(NodeId(1))),
+            "in the same term, the lower node wins"
+        );
+        assert_eq!(
+            second(&[own, (3, Leader, 3, 1)]),
+            Some(RoleChange::Follow(NodeId(3))),
+            "the later term wins"
+        );
     }
 }

@@ -114,8 +114,16 @@ mod tests {
     #[test]
     fn a_split_leaves_keys_on_both_sides() {
         let at = |start, end, seed| split_key(&Shard::new(1, start, end, Vec::new()), seed);
-        assert_eq!(at("", "ac", 5).as_deref(), Some("ab"));
+        assert_eq!(
+            at("", "ac", 5).as_deref(),
+            Some("ab"),
+            "only `ab` lies between the first key and `ac`"
+        );
         assert_eq!([0, 1, 2].map(|seed| at("gy", "hd", seed).unwrap()), ["gz", "ha", "gz"]);
-        assert_eq!([at("gn", "go", 1), at("zz", "", 1)], [None, None]);
+        assert_eq!(
+            [at("gn", "go", 1), at("zz", "", 1)],
+            [None, None],
+            "no prefix lies within these shards"
+        );
     }
 }

@@ -125,7 +125,7 @@ impl AnswerRules {
         meaning: Option<Meaning>,
         answer: &ServerAnswer,
     ) -> Result<(), String> {
-        let value = self.value_pointer(f).filter(|_| meaning == Some(Meaning::Ok));
+        let value = if meaning == Some(Meaning::Ok) { self.value_pointer(f) } else { None };
         let may_be_result =
             |rule: &Rule| !rule.is_refusal() && rule.condition.holds(answer) != Some(false);
         if let Some(why) = &answer.unreadable {
@@ -135,11 +135,8 @@ impl AnswerRules {
             }
         }
 
-        match answer
-            .overwritten
-            .iter()
-            .find(|field| value.is_some_and(|value| is_within(field, value)))
-        {
+        let is_part_of_value = |field: &&String| value.is_some_and(|value| is_within(field, value));
+        match answer.overwritten.iter().find(is_part_of_value) {
             Some(field) => Err(format!(
                 "several messages of the stream set `{field}`, but only lists can be joined; name another `value`, or write a client program"
             )),

@@ -166,7 +166,11 @@ async fn a_key_is_a_number_only_in_a_field_for_numbers() {
         requests[0],
         format!("/test.KV/Call {}", b"\x0a\x02k7\x1a\x02\x30\x07".escape_ascii())
     );
-    assert_ne!(requests[1].replace("recovery-n1", ""), requests[2].replace("recovery-n2", ""));
+    assert_ne!(
+        requests[1].replace("recovery-n1", ""),
+        requests[2].replace("recovery-n2", ""),
+        "the two keys get different numbers"
+    );
 
     let keys = format!("{STORE}{}", read.replace("term", "role"));
     assert!(outcome(&keys, "kv", "read", &server).await.contains("`role` needs one of"));
@@ -268,7 +272,11 @@ async fn a_redirect_goes_to_the_node_in_the_hint() {
     let servers = [&b"\x22\x02n3"[..], b"", b""].map(|message| Server::grpc(Some(message), "0"));
     let addresses = servers.each_ref().map(|server| server.address);
     TestClient::new(&system, "kv", &addresses).perform("write", "k", json!(7)).await;
-    assert_eq!(servers.map(|server| server.take_requests().len()), [1, 0, 1]);
+    assert_eq!(
+        servers.map(|server| server.take_requests().len()),
+        [1, 0, 1],
+        "n1 names n3, so n2 is not asked"
+    );
 }
 
 #[tokio::test]

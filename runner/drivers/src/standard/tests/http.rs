@@ -133,7 +133,11 @@ async fn no_write_goes_to_a_lost_node_before_it_answers_again() {
     }
 
     let requests = servers[0].take_requests();
-    assert_eq!(Vec::from_iter(requests.iter().map(|text| &text[..6])), ["PUT /k", "GET /k"]);
+    assert_eq!(
+        Vec::from_iter(requests.iter().map(|text| &text[..6])),
+        ["PUT /k", "GET /k"],
+        "a read checks the lost node before a second write is sent"
+    );
 }
 
 /// Returns the outcome of a function with these keys, without the text of its error.

@@ -72,7 +72,7 @@ fn the_names_of_the_paper_are_found_in_any_spelling() {
     assert_eq!(types, [Integer::Bits64, Integer::Zigzag, Integer::Bits32]);
     assert_eq!(append.prev_log_index.unwrap().path, [2]);
     assert_eq!(append.entry.unwrap().command, [[2], [4]], "`is_applied` is a note of the node");
-    assert_eq!(append.leader_id, None);
+    assert_eq!(append.leader_id, None, "the message has no such field");
 }
 
 #[test]
@@ -182,7 +182,11 @@ fn a_flag_is_not_the_outcome_if_replies_are_calls() {
         let found = source(&unstated, field);
         assert!(found.starts_with("missing: ") && found.contains(reply), "{found}");
     }
-    assert_eq!((unstated.vote.answer.accepted, unstated.append.answer.accepted), (None, None));
+    assert_eq!(
+        (unstated.vote.answer.accepted, unstated.append.answer.accepted),
+        (None, None),
+        "with replies as calls, neither flag is read"
+    );
 
     let stated = layout("Peers {", replies, "raft.voteGranted = 'granted'").unwrap();
     assert_eq!(stated.vote.answer.accepted, Some(vec![2]));
@@ -251,8 +255,8 @@ fn each_further_method_gets_a_role() {
 fn an_index_on_the_disk_is_preferred_and_other_numbers_may_name_the_request() {
     let fields = "Reply { int64 match_index = 7; int64 durable_index = 8; int32 node_id = 9;";
     let answer = layout("Reply {", fields, "").unwrap().append.answer;
-    assert_eq!(answer.match_index.unwrap().path, [8]);
-    assert_eq!(answer.references, [[7]]);
+    assert_eq!(answer.match_index.unwrap().path, [8], "field 8 is `durable_index`");
+    assert_eq!(answer.references, [[7]], "field 7 is `match_index`");
 }
 
 #[test]

@@ -138,7 +138,7 @@ async fn a_user_who_cannot_tell_a_replica_is_refused_in_a_cluster() {
     let set_up = load(PLAIN, &[]).unwrap().profile().clients.set_up.clone().unwrap();
     let server = Server::redis(&[("ROLE", "-NOPERM no")]);
     let nodes = |count| (1..=count).map(|node| (NodeId(node), server.address)).collect();
-    assert!(set_up(nodes(1)).await.is_ok());
+    assert!(set_up(nodes(1)).await.is_ok(), "a single node has no replica");
     assert!(set_up(nodes(2)).await.unwrap_err().is_final);
 }
 

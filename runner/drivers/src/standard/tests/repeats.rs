@@ -28,11 +28,15 @@ async fn only_with_the_claim_does_an_unanswered_write_go_to_the_next_node() {
     let nodes = [Server::http(""), Server::http(&answer(1, 2, "done"))];
     let outcome = client("", Claimed::notes(), &nodes).perform("write", "k", json!(1)).await;
     assert_eq!(outcome, "ok 1");
-    assert_eq!(ids(&nodes[0]), ids(&nodes[1]));
+    assert_eq!(ids(&nodes[0]), ids(&nodes[1]), "the repeat has the same id");
 
     let outcome = client("", Arc::new(NoNotes), &nodes).perform("write", "k", json!(1)).await;
     assert_eq!(outcome, "info connection");
-    assert_eq!(nodes.map(|node| ids(&node).len()), [1, 0]);
+    assert_eq!(
+        nodes.map(|node| ids(&node).len()),
+        [1, 0],
+        "without the claim, the second node is not asked"
+    );
 }
 
 #[tokio::test]

@@ -139,5 +139,5 @@ async fn a_user_of_etcd_with_a_certificate_asks_for_no_token() {
     let keys = format!("[client]\nprotocol = 'etcd'\nuser = 'root'\n{}", node.keys(&node));
     let mut client = TestClient::new(&load(&keys, &[]).unwrap(), "kv", &[server.address]);
     assert_eq!(client.perform("write", "k", 7.into()).await, "ok 7");
-    assert_eq!(server.take_requests().len(), 1);
+    assert_eq!(server.take_requests().len(), 1, "only the write is sent");
 }

@@ -129,8 +129,12 @@ async fn no_function_of_a_model_is_taken_for_a_read() {
 
     let error = client.request(&invocation, PATIENCE).await.unwrap_err();
     assert_eq!((error.class, error.code), (ErrorClass::Indefinite, "unknown-redirect"));
-    assert_eq!(methods(&nodes), ["GET", "", ""]);
+    assert_eq!(
+        methods(&nodes),
+        ["GET", "", ""],
+        "the operation may be a change, so it is not sent on"
+    );
 
     assert_eq!(client.request(&invocation, PATIENCE).await.unwrap(), json!(1));
-    assert_eq!(methods(&nodes), ["", "", "GET"]);
+    assert_eq!(methods(&nodes), ["", "", "GET"], "the next operation goes to the named node");
 }

@@ -61,7 +61,7 @@ fn a_schedule_is_checked_kind_by_kind() {
     let db = "fault = 'kill'";
     let store = "fault = 'kill'; kind = 'store'; target = 'minority'";
     let split = "fault = 'partition'; shape = 'split'; how.side = ";
-    assert_eq!(check(&[db, store]), "");
+    assert_eq!(check(&[db, store]), "", "each kind has its own budget");
     assert_eq!(check(&[&format!("{split}['n7', 'n8']")]), "");
 
     for (entries, why) in [
@@ -87,7 +87,11 @@ fn an_upgrade_must_restart_a_kind_that_it_changes() {
         resolve(request, None, 1).map(|plan| plan.timed_faults().len())
     };
 
-    assert_eq!((steps("a=2", &[]), steps("c=2", &["store"])), (Ok(8), Ok(5)));
+    assert_eq!(
+        (steps("a=2", &[]), steps("c=2", &["store"])),
+        (Ok(8), Ok(5)),
+        "one step for each restarted node: those of `db` and `store`, or of `store` alone"
+    );
     assert!(steps("a=2", &["db"]).unwrap_err().contains("`store` would change"));
     assert!(steps("b=2", &[]).unwrap_err().contains("`proxy` would change"));
 }

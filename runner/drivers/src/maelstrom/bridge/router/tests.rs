@@ -118,7 +118,7 @@ fn a_service_is_asked_and_answers() {
     let asked = message("n1", "seq-kv", r#"{"type":"read","msg_id":9,"key":"x"}"#);
     bench.writes(&asked);
     assert_eq!(text(&bench.router.to_services()), Some(asked));
-    assert_eq!(bench.to_node(), None);
+    assert_eq!(bench.to_node(), None, "a request to a service does not return to the node");
 
     bench.router.handle_service(message("seq-kv", "n1", r#"{"type":"read_ok"}"#).as_bytes());
     let answer = r#"{"id":0,"src":"seq-kv","dest":"n1","body":{"type":"read_ok"}}"#;
@@ -149,8 +149,12 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_and_not_heard() {
         format!("it is sent as `n3`, which does not exist: `{}`\n", message("n3", "n0", "{}"));
     assert!((bench.said)().ends_with(&nobody), "{}", (bench.said)());
 
-    assert_eq!((bench.to_node(), text(&answers)), (None, None));
-    assert_eq!((bench.to_peer(1), bench.to_peer(3)), (None, None));
+    assert_eq!(
+        (bench.to_node(), text(&answers)),
+        (None, None),
+        "neither the node nor its client gets these lines"
+    );
+    assert_eq!((bench.to_peer(1), bench.to_peer(3)), (None, None), "no peer gets these lines");
 }
 
 #[test]
@@ -248,7 +252,11 @@ fn a_node_is_told_its_neighbours_once_in_its_life_and_not_before_it_has_begun() 
 
     bench.router.request_topology(asker);
     assert_eq!(text(&to_asker), agreed, "on another connection as well");
-    assert_eq!((told(&bench), bench.to_peer(1), bench.to_peer(3)), (None, None, None));
+    assert_eq!(
+        (told(&bench), bench.to_peer(1), bench.to_peer(3)),
+        (None, None, None),
+        "the topology is sent only once"
+    );
     assert_eq!((bench.said)(), "");
 }
 

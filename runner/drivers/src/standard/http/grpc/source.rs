@@ -137,7 +137,11 @@ mod tests {
         {
             let message = message(&format!("edition = '2023'; {option} {fields}"));
             let found = Vec::from_iter(message.fields().map(|field| field.supports_presence()));
-            assert_eq!(found, [has_default, false, true, false]);
+            assert_eq!(
+                found,
+                [has_default, false, true, false],
+                "`a` follows the file, `b` and `c` their own options, and a list has no presence"
+            );
         }
 
         let error = parse("a.proto", "edition = '2023';\nmessage M { int32 a = 1 [default = 2]; }");
@@ -147,7 +151,11 @@ mod tests {
     #[test]
     fn similar_names_stay_apart_and_a_required_field_must_be_named() {
         let proto3 = message("syntax = 'proto3'; message M { int32 term = 1; int32 Term = 2; }");
-        assert_eq!(json::encode(&proto3, &json!({"term": 5, "Term": 6})).unwrap(), [8, 5, 16, 6]);
+        assert_eq!(
+            json::encode(&proto3, &json!({"term": 5, "Term": 6})).unwrap(),
+            [8, 5, 16, 6],
+            "fields 1 and 2 each get their own value"
+        );
 
         let proto2 =
             message("message M { required int32 node_id = 1; optional int32 nodeId = 2; }");
