@@ -106,6 +106,7 @@ const FOLDERS: &[Folder] = folders! {
         "checker": "how a history is decided, and why to believe it";
         "networks": "how packets and proxies connect the nodes";
         "rounds": "how rounds of faults are drawn";
+        "nights": "how a night counts failures, and what an old id accepts";
         "decisions": "design decisions and their reasons";
     }
 };
