@@ -107,6 +107,7 @@ const FOLDERS: &[Folder] = folders! {
         "networks": "how packets and proxies connect the nodes";
         "rounds": "how rounds of faults are drawn";
         "nights": "how a night counts failures, and what an old id accepts";
+        "failures": "how failures get their ids, and how shrink and retest decide";
         "decisions": "design decisions and their reasons";
     }
 };
