@@ -163,7 +163,9 @@ pub fn resolve(
     let mut candidates: Vec<NodeId> =
         nodes.iter().copied().filter(|node| !excluded.contains(node)).collect();
     random.shuffle(&mut candidates);
+
     let mut note = None;
+    // The leader goes first, so that it remains when the list is cut to size.
     if target.wants_leader() {
         match leader.and_then(|leader| candidates.iter().position(|&node| node == leader)) {
             Some(index) => candidates.swap(0, index),
@@ -181,6 +183,7 @@ pub fn resolve(
         candidates.retain(|other| *other == node);
         note = candidates.is_empty().then(|| format!("{node} was already down"));
     }
+
     candidates.truncate(target.size(nodes.len()));
     candidates.sort_unstable();
     Resolved { nodes: candidates, note }
@@ -230,9 +233,11 @@ mod tests {
             assert_eq!((one.nodes.len(), two.nodes.len()), (1, 2));
             assert!(!one.nodes.contains(&NodeId(3)) && !two.nodes.contains(&NodeId(3)));
         }
+
         let mut random = Random::new(1, 1);
         let blind = resolve(Target::Follower, &nodes, None, &none, &mut random);
         assert_eq!(blind.note.as_deref(), Some("no leader was known: any node"));
+
         let alone = resolve(Target::Follower, &nodes[..1], Some(NodeId(1)), &none, &mut random);
         assert_eq!(alone.nodes, []);
     }

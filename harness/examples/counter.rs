@@ -120,6 +120,7 @@ impl Node {
         let number = body["in_reply_to"].as_u64().unwrap_or_default();
         // Error 20 means that the key does not exist: it has not been written yet.
         let failed = body["type"] == "error" && body["code"] != 20;
+
         match self.asked.remove(&number) {
             None => Vec::new(),
             Some(Asked::Add(client) | Asked::Old(client)) if failed => {

@@ -47,6 +47,7 @@ pub(crate) fn serve(
             other => return Err(io::Error::other(format!("unknown argument `{other}`"))),
         }
     }
+
     let shared = Arc::new(Mutex::new((node, output)));
     let clock = Arc::clone(&shared);
     // This thread is never joined. It ends with the process.
@@ -64,6 +65,7 @@ pub(crate) fn serve(
             }
         }
     });
+
     for line in input.lines() {
         let message: Value = serde_json::from_str(&line?)?;
         let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -136,6 +138,7 @@ impl Node {
             }
             _ => json!({"type": "error", "code": 10, "text": "not supported"}),
         };
+
         vec![self.to(src, reply(body, answer))]
     }
 

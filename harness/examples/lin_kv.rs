@@ -41,6 +41,7 @@ pub(crate) fn serve(
             other => return Err(io::Error::other(format!("unknown argument `{other}`"))),
         }
     }
+
     for line in input.lines() {
         let message: Value = serde_json::from_str(&line?)?;
         if let Some(answer) = node.take(&message) {

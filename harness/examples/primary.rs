@@ -32,10 +32,12 @@ pub(crate) fn serve(
     if let Some(other) = arguments.iter().find(|argument| *argument != "--local") {
         return Err(io::Error::other(format!("unknown argument `{other}`")));
     }
+
     let is_local = !arguments.is_empty();
     let mut node = Node::default();
     for line in input.lines() {
         let message: Value = serde_json::from_str(&line?)?;
+
         let client = &message["src"];
         let own = &message["dest"];
         let request = &message["body"];
@@ -44,8 +46,10 @@ pub(crate) fn serve(
             body["in_reply_to"] = request["msg_id"].clone();
             json!({"src": own, "dest": client, "body": body})
         } else {
+            // The message keeps the client as its source, so the primary answers the client directly.
             json!({"src": client, "dest": PRIMARY, "body": request})
         };
+
         output.write_all(format!("{sent}\n").as_bytes())?;
         output.flush()?;
     }

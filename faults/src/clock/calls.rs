@@ -145,24 +145,31 @@ impl Call {
     ) -> Option<(usize, u64)> {
         // A timer's setting holds its interval, and then its first expiry.
         const EXPIRY_OFFSET: u64 = 16;
+
         let copy = registers.scratch();
         let TimerSetting { index, unit, clock, is_absolute } = timer_setting(thread, registers)?;
         let setting = registers.arguments()[index];
         let interval = thread.read_time(setting, unit)?;
         let expiry = thread.read_time(setting + EXPIRY_OFFSET, unit)?;
+
+        // An expiry of 0 disarms the timer, which needs no translation.
         let arms_timer = expiry > 0;
         if !arms_timer {
             return None;
         }
+
         let expiry = if is_absolute {
             table.machine_time(clock, expiry)
         } else {
             table.stretch(clock, expiry)
         };
+
         // Only the interval of a descriptor can be set back after the fault.
         let is_descriptor = registers.call() == TIMERFD_SETTIME;
         let interval = if is_descriptor { table.stretch(clock, interval) } else { interval };
+
         thread.write_time(copy, interval, unit)?;
+        // `write_time` rounds down to the unit, and the timer must not expire early.
         let rounded_up = expiry + unit - 1;
         thread.write_time(copy + EXPIRY_OFFSET, rounded_up, unit)?;
         Some((index, copy))
@@ -184,6 +191,7 @@ impl Call {
         let Some(error) = registers.error() else {
             return Exit::Return;
         };
+
         let call = self.entry.call();
         let now = Clock::STEADY.now();
         // `due` is what the node's clock would show if it had kept pace with the machine's during
@@ -195,9 +203,11 @@ impl Call {
         if is_interrupted_sleep && lost > 0 {
             self.extend_remaining_sleep(thread, lost);
         }
+
         if restart(thread, registers) {
             return Exit::Restart;
         }
+
         let has_timed_out = is_timeout(call, error);
         match self.deadline {
             Some((clock, deadline))
@@ -206,6 +216,7 @@ impl Call {
                 registers.repeat_call();
                 Exit::Restart
             }
+            // There is no deadline to wait for again, so the thread is held until its clock has caught up.
             None if lost > 0 && (has_timed_out || matches!(error, EAGAIN | ETIME)) => {
                 Exit::ReturnAt(due)
             }
@@ -299,6 +310,7 @@ pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
         return false;
     }
     let Some(error) = registers.error() else { return false };
+
     // A wait that an earlier pause interrupted goes on as `restart_syscall`. Only its arguments
     // still show that it is the C library's futex wait for a time of day.
     let [_, flags, .., bits] = registers.arguments().map(|argument| argument as i32);
@@ -309,6 +321,7 @@ pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
     if is_restarted_wall_wait {
         registers.set_call(FUTEX);
     }
+
     // A `close` has freed its descriptor even if it fails, so it must not run again.
     let must_replace_error = (error == EINTR && registers.call() != CLOSE)
         || (error == ERESTART_RESTARTBLOCK && deadline_argument(registers).is_some());
@@ -316,6 +329,7 @@ pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
     if must_replace_error && thread.control(Request::Interrupt, 0).is_ok() {
         registers.set_result(-ERESTARTNOHAND);
     }
+
     must_replace_error || RESTARTS.contains(&error)
 }
 
@@ -337,6 +351,7 @@ pub(super) fn answer(
         (TIME, None) => (Clock::WALL, first, SECOND),
         _ => return None,
     };
+
     let machine_time = clock.now();
     let node_time = table.node_time(clock, machine_time);
     if registers.call() == TIME {
@@ -346,6 +361,7 @@ pub(super) fn answer(
     } else {
         thread.write_time(address, node_time, unit)?;
     }
+
     if clock.is_wall() {
         reading.wall_answers += 1;
         reading.wall_off += u64::from(node_time != machine_time);

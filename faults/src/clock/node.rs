@@ -144,6 +144,7 @@ impl ClockState {
         let is_temporary = |error: &io::Error| error.kind() == ErrorKind::WouldBlock;
         let skew = self.skew;
         let is_healed = self.skew == Skew::default();
+
         let mut pids = Vec::new();
         let mut adoption = Ok(true);
         for _ in 0..MAX_LISTS {
@@ -158,6 +159,7 @@ impl ClockState {
                 break;
             }
         }
+
         let are_all_traced = adoption.is_ok();
         let can_set_skew = is_healed || are_all_traced;
         self.has_processes = !pids.is_empty();
@@ -167,6 +169,7 @@ impl ClockState {
             }
             (tracees.reading(), tracees.has_fixed_timers)
         })?;
+
         match adoption {
             Err(error) if !is_healed && !is_temporary(&error) => Err(error),
             _ => Ok(()),

@@ -31,6 +31,7 @@ fn try_on_child() -> io::Result<()> {
     let (mut ours, mut theirs) = UnixStream::pair()?;
     [&ours, &theirs].iter().try_for_each(|end| end.set_read_timeout(Some(ANSWER_LIMIT)))?;
     let ahead = SystemTime::now() + STEP / 2;
+
     // SAFETY: the child only makes system calls and reads the clock.
     let ForkResult::Parent { child } = unsafe { fork() }? else {
         // The child waits until its clock is set, and then answers 1 if the clock is ahead.
@@ -42,6 +43,7 @@ fn try_on_child() -> io::Result<()> {
         // SAFETY: ends the child without running the parent's exit handlers.
         unsafe { nix::libc::_exit(0) }
     };
+
     drop(theirs);
     let clock = NodeClock::new(move || vec![child.as_raw()]);
     let mut is_ahead = [0];
@@ -49,9 +51,11 @@ fn try_on_child() -> io::Result<()> {
         .set(Skew { step_ms: STEP.as_millis() as i64, rate_ppm: 0 })
         .and_then(|()| ours.write_all(&[0]))
         .and_then(|()| ours.read_exact(&mut is_ahead));
+
     let _ = kill(child, Signal::SIGKILL);
     let _ = nix::sys::wait::waitpid(child, None);
     drop(clock);
+
     result?;
     if is_ahead == [1] { Ok(()) } else { Err(io::Error::other("a child read the right time")) }
 }

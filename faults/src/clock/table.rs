@@ -169,11 +169,19 @@ mod tests {
             let end = below(1 << 40);
             let drift = Line::default().continued(0, rate);
             let back = drift.continued(end, 0);
+
+            // The drift has built up the offset that its rate gives, apart from rounding.
             assert!((drift.offset_at(end) - end * rate / MILLION).abs() <= 1, "{drift:?}");
+            // The clock does not jump when the drift ends.
             assert_eq!(back.offset_at(end), drift.offset_at(end), "{back:?}");
+            // In the end, the whole offset is given back.
             assert_eq!(back.offset_at(2 * end + MILLION + below(1 << 40)), 0, "{back:?}");
+
+            // One nanosecond later, the node's clock shows at least the same time.
             let now = end + below(1 << 40);
             assert!(1 + back.offset_at(now + 1) >= back.offset_at(now), "{back:?}");
+
+            // `machine_time` is the inverse, and errs by at most a nanosecond on the late side.
             for line in [drift, back] {
                 let reached = line.machine_time(now + end);
                 let excess = reached + line.offset_at(reached) - (now + end);

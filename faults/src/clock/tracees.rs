@@ -188,6 +188,7 @@ impl Tracees {
                 );
                 return Ok(alive.collect());
             }
+
             for &thread in &new_threads {
                 let activity = self.threads.get(&thread).map(|tracee| &tracee.activity);
                 // A thread in a traced call stops by itself before it returns to its code.
@@ -201,6 +202,7 @@ impl Tracees {
                     Err(errno) => return Err(errno.into()),
                 }
             }
+
             for thread in new_threads {
                 program_counters.insert(thread, thread.place(deadline)?);
             }
@@ -304,6 +306,7 @@ impl Tracees {
         } else {
             0
         };
+
         let tracee = self.threads.entry(thread).or_default();
         let mut registers = original_registers;
         let table = &self.table;
@@ -311,6 +314,7 @@ impl Tracees {
         if status == CALL_STOP {
             tracee.is_reading = false;
         }
+
         let is_exec = status >> 8 == libc::PTRACE_EVENT_EXEC;
         tracee.activity = match (tracee.activity, status) {
             // A new program gets a new vDSO, which must be patched again.
@@ -354,12 +358,14 @@ impl Tracees {
             (Activity::Unknown, _) => Activity::Running,
             (activity, _) => activity,
         };
+
         if registers != original_registers {
             thread.set_registers(&registers)?;
         }
         if matches!(tracee.activity, Activity::Held(..)) {
             return Ok(());
         }
+
         if must_detach {
             thread.control(Request::Detach, NO_SIGNAL)?;
             self.on_end(thread);

@@ -101,9 +101,11 @@ fn ring_at(timer: &TimerFd, time: Nanos) {
 fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Result<()> {
     let alarm = Alarm::start(timer)?;
     let mut stops = Vec::new();
+
     // The whole node waits for this thread. Only root may raise its priority.
     // SAFETY: the call takes only numbers.
     unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, -10) };
+
     loop {
         // A caller announces a job through the timer. Setting the timer may erase that, so the queue is read afterwards.
         let due = tracees.resume_due();
@@ -111,6 +113,7 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
         if !is_due_soon && let Some(due) = due {
             ring_at(timer, due);
         }
+
         let job = jobs.try_recv();
         let mut wait_flags = if is_due_soon || job.is_ok() { libc::WNOHANG } else { 0 };
         match job {
@@ -124,6 +127,7 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
                 ring_at(timer, due.unwrap_or(Clock::STEADY.now() + SECOND));
             }
         }
+
         // The kernel reports threads in a fixed order. All stops are collected first, so that no thread starves.
         while let Some((thread, status)) = wait(None, wait_flags | libc::WNOWAIT) {
             wait_flags = libc::WNOHANG;
@@ -138,6 +142,7 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
                 stops.extend(wait(Some(thread), wait_flags));
             }
         }
+
         for (thread, status) in stops.drain(..) {
             match status {
                 Some(status) => _ = tracees.on_stop(thread, status),
@@ -192,11 +197,13 @@ impl Alarm {
             }
             0
         }
+
         // The child inherits the mask, and must run no signal handler. A blocked SIGCHLD would not be discarded, and would
         // wake another thread at every stop.
         let mut signals = SigSet::all();
         signals.remove(Signal::SIGCHLD);
         signals.thread_block()?;
+
         // The lowest word of the stack serves as the arguments.
         let mut stack = vec![[Pid::this().as_raw(), timer.as_fd().as_raw_fd()]; ALARM_STACK_WORDS];
         let ends = stack.as_mut_ptr_range();

@@ -68,10 +68,12 @@ impl Vdso {
         if !cfg!(target_arch = "x86_64") {
             return Err("clock faults need an x86-64 processor".into());
         }
+
         let original = own_mapping().ok_or("this kernel maps no vDSO")?;
         let entries: Option<Vec<usize>> =
             FUNCTIONS.iter().map(|(name, _)| function(&original, name)).collect();
         let entries = entries.ok_or("the vDSO of this kernel lacks the usual time functions")?;
+
         // The mapping ends with the bypass at offset `code`, and the system calls at offset
         // `calls`.
         let calls = original.len().saturating_sub(FUNCTIONS.len() * CALL_BYTES);
@@ -79,12 +81,14 @@ impl Vdso {
         if loaded_bytes(&original).is_none_or(|loaded| loaded > code) {
             return Err("the vDSO of this kernel has no room for the code of clock faults".into());
         }
+
         let clock_gettime = entries[0];
         let bypass = bypass(&original, clock_gettime, code);
         let mut patched = original[..code].to_vec();
         if let Some(bypass) = &bypass {
             patched.extend_from_slice(bypass);
         }
+
         patched.resize(calls, 0);
         for (&entry, (_, call)) in entries.iter().zip(FUNCTIONS) {
             let call_place = patched.len();
@@ -92,6 +96,7 @@ impl Vdso {
             // mov eax, call; syscall; ret
             patched.extend([0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         }
+
         let mut bypassed = patched.clone();
         let target = if bypass.is_some() { code } else { calls };
         write_jump(&mut bypassed, clock_gettime, target);

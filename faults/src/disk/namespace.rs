@@ -200,10 +200,12 @@ pub fn probe() -> Result<(), String> {
     if !Path::new("/dev/fuse").exists() {
         return Err(format!("there is no /dev/fuse; {HINT}"));
     }
+
     let id_maps = IdMaps::new();
     let place = std::env::temp_dir();
     let mut command = Command::new("/proc/self/exe");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+
     let attempt = move || -> std::io::Result<()> {
         id_maps.enter().and_then(|()| mount_fuse(&place)).map(drop)?;
         // The mount worked. This error stops the child before it executes the program.
@@ -212,6 +214,7 @@ pub fn probe() -> Result<(), String> {
     // SAFETY: the closure runs between fork and exec in a child with a single thread, and makes
     // only system calls. Its strings exist already, and are short enough to be copied to the stack.
     unsafe { command.pre_exec(attempt) };
+
     match command.spawn() {
         Err(error) if error.raw_os_error() == Some(Errno::ECANCELED as i32) => Ok(()),
         Err(error) => Err(format!("FUSE cannot be mounted here ({error}); {HINT}")),

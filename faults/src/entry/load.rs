@@ -110,16 +110,20 @@ impl LoadChange {
                 delete: draw_weight(),
             });
         }
+
         if !limits.keeps_rate && !limits.needs_writes && random.chance(30) {
             let rest = random.between(limits.longest_rest / 10, limits.longest_rest);
             self.rest_ms = Some(u16::try_from(rest.as_millis()).unwrap_or(u16::MAX));
         }
+
         if random.chance(30) {
             self.value_bytes = u16::try_from(random.extreme(u16::MAX.into())).ok();
         }
+
         if !limits.keeps_keys && random.chance(20) {
             self.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
         }
+
         self.varies_spelling = random.chance(60);
         self
     }
@@ -151,6 +155,8 @@ mod tests {
                 loads.iter().any(|load| load.value_bytes == Some(u16::MAX)),
             ]
         };
+
+        // Without limits, every extreme is reached.
         assert_eq!(reached(drawn(false, false)), [true; 5]);
         assert_eq!(reached(drawn(true, false)), [true, false, false, true, true]);
         assert_eq!(reached(drawn(false, true)), [false, false, true, true, true]);

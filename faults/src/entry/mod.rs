@@ -270,6 +270,7 @@ mod tests {
             "moment": {"any_of": [], "within_ms": 100},
             "load": {"speedup": 10, "mix": "growth"},
         }));
+
         assert_eq!(stored.class_options(), json!({"orderly": true}));
         assert_eq!(stored.kind(), Some("db"));
         assert_eq!(stored.load_change().map(|load| load.speedup.get()), Some(10));

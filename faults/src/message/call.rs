@@ -59,12 +59,14 @@ async fn pass_on(
             };
         }
     };
+
     // If the target accepts no more calls, it has not processed this one. Report that as `REFUSED_STREAM`.
     let refused = |failure| match failure {
         CallFailure::Gone => CallFailure::Reset(Reason::REFUSED_STREAM),
         reset @ CallFailure::Reset(_) => reset,
     };
     let (response, to_target) = opened.map_err(refused)?;
+
     let path = head.uri.path();
     let watched =
         relay.rules.watch.get().and_then(|watch| WatchedCall::new(watch, relay.link, path));
@@ -73,6 +75,7 @@ async fn pass_on(
         Requests::new(watched, Arc::clone(relay), Arc::clone(&head), sender, body, to_target);
     let mut request = pin!(requests.pass_on());
     let mut reply = pin!(replies::pass_on(relay, path, watched, response, respond));
+
     let mut is_request_open = true;
     loop {
         tokio::select! {

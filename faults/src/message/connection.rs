@@ -122,6 +122,7 @@ async fn is_http2(relay: &RelayLink, caller: &TcpStream, target: &TcpStream) -> 
 async fn handshake(target: TcpStream, caller: TcpStream) -> Result<Option<Connections>, h2::Error> {
     let (target_pings, target) = Pings::take_from(target, 0);
     let (caller_pings, caller) = Pings::take_from(caller, PREFACE.len() as u64);
+
     let (sender, mut target) = client::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -130,11 +131,14 @@ async fn handshake(target: TcpStream, caller: TcpStream) -> Result<Option<Connec
         .max_local_error_reset_streams(Some(MAX_RESETS))
         .handshake(target)
         .await?;
+
+    // The answer to a ping shows that the target is reachable.
     let Some(mut to_target) = target.ping_pong() else { return Ok(None) };
     tokio::select! {
         ended = &mut target => return ended.map(|()| None),
         pong = to_target.ping(Ping::opaque()) => { pong?; }
     }
+
     let caller = server::Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -148,6 +152,7 @@ async fn handshake(target: TcpStream, caller: TcpStream) -> Result<Option<Connec
         ended = &mut target => return ended.map(|()| None),
         caller = &mut caller => caller?,
     };
+
     let Some(to_caller) = caller.ping_pong() else { return Ok(None) };
     let exchange = Pings::exchange((caller_pings, to_caller), (target_pings, to_target));
     Ok(Some(Connections { sender, target, caller, _pings: JoinSet::from_iter([exchange]) }))
@@ -162,6 +167,7 @@ async fn serve(relay: &Arc<RelayLink>, connections: Connections) {
     // Calls that lost their target. They are kept, because dropping one would reset it, whereas the
     // caller should see its connection close.
     let mut unanswered = Vec::new();
+
     loop {
         // No further reply can come, so only wait for the last ones to be flushed.
         if calls.is_empty() && !unanswered.is_empty() {

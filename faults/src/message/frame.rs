@@ -119,6 +119,7 @@ mod tests {
             let mut framer = grpc();
             let mut all = Vec::new();
             let mut whole = Vec::new();
+
             for part in data.chunks(slice) {
                 framer.push(part);
                 while let Some(piece) = framer.next() {
@@ -129,7 +130,9 @@ mod tests {
                     }
                 }
             }
+
             assert!(all == data, "slices of {slice}");
+            // The oversized message is missing here, because it comes out in parts.
             assert_eq!(whole, [0, 1, 300, 2, MESSAGE_LIMIT_BYTES - 5], "slices of {slice}");
             assert!(framer.rest().is_empty());
         }
@@ -141,6 +144,8 @@ mod tests {
         framer.push(&message(10)[..8]);
         assert_eq!(framer.next(), None);
         assert_eq!(framer.rest(), message(10)[..8]);
+
+        // Without the headers of gRPC, the data is not split into messages.
         let mut raw = Framer::of(&HeaderMap::new());
         raw.push(b"abc");
         assert_eq!(raw.next(), Some(Piece::Part(Bytes::from_static(b"abc"))));

@@ -86,6 +86,7 @@ impl Inlet {
         let mut node = BufReader::with_capacity(BUFFER_BYTES, node);
         let mut preface = (&mut node).take(preface_bytes);
         tokio::io::copy(&mut preface, &mut *self.pipe.lock().await).await?;
+
         loop {
             let mut frame = read_frame(&mut node).await?;
             *self.last_frame.lock() = Instant::now();
@@ -93,6 +94,7 @@ impl Inlet {
                 pings.send(frame).await.map_err(io::Error::other)?;
                 continue;
             }
+
             let mut pipe = self.pipe.lock().await;
             pipe.write_all(&frame).await?;
             // No ping may come between the frames of a header block.

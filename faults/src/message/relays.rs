@@ -80,6 +80,7 @@ impl Relays {
         let rules = Arc::new(ActiveRules::new(!survives_replays));
         let mut free_ports = FIRST_NODE_PORT..=u16::MAX;
         let too_many = || std::io::Error::other("there are too many ports for peers; list fewer");
+
         let mut ports = Vec::new();
         for &(to, port) in targets {
             let target = SocketAddrV4::new(address(to), port);
@@ -94,6 +95,7 @@ impl Relays {
                 ports.push((Arc::new(relay), port));
             }
         }
+
         Self::run(ports, rules, BTreeMap::new())
     }
 

@@ -38,15 +38,18 @@ pub(super) async fn pass_on(
         response = response => response?,
         reason = poll_fn(|context| respond.poll_reset(context)) => return Err(reset_reason(reason)),
     };
+
     let (head, body) = response.into_parts();
     let framer = Framer::of(&head.headers);
     let mut reply = Reply { path, watched, framer, arrived: 0, lost: 0 };
     reply.show_status(relay, &head.headers);
+
     let has_no_body = body.is_end_stream();
     let mut to_caller = respond.send_response(Response::from_parts(head, ()), has_no_body)?;
     if has_no_body {
         return Ok(RequestEnd::Sent);
     }
+
     let outcome = reply.pump(relay, body, &mut to_caller).await;
     if let Err(CallFailure::Reset(reason)) = &outcome {
         to_caller.send_reset(*reason);
@@ -108,10 +111,12 @@ impl Reply<'_> {
                 }
             }
         }
+
         if self.lost > 0 && self.lost == self.arrived {
             // Send nothing, because trailers without a message would still be a reply.
             return Ok(RequestEnd::Dropped);
         }
+
         http2::send(to, self.framer.rest()).await?;
         match body.trailers().await? {
             Some(trailers) => {

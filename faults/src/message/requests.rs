@@ -127,6 +127,7 @@ impl<'a> Requests<'a> {
             if self.ended && (self.delayed.is_empty() || !can_insert) {
                 return self.finish().await;
             }
+
             let due = self.delayed.first_key_value().map(|(&(due, _), _)| due);
             let has_space =
                 self.delayed.len() < MAX_DELAYED && self.delayed_bytes < MAX_DELAYED_BYTES;
@@ -176,6 +177,7 @@ impl<'a> Requests<'a> {
         else {
             return false;
         };
+
         let relay = Arc::clone(&self.relay);
         let vote = HeldVote { relay, head: Arc::clone(&self.head), message: message.clone(), call };
         rivals.hold(vote, watch, &active);
@@ -198,12 +200,14 @@ impl<'a> Requests<'a> {
                 self.send_copy(copy, &active).await?;
             }
         }
+
         let number = self.relay.number_request(&self.head, &message);
         let link = self.relay.link;
         let Some(active) = self.relay.rules.of(link) else {
             self.relay.count_forwarded(self.head.uri.path(), number);
             return self.send_now(message).await;
         };
+
         if self.arrived == 1 && active.rule.replay {
             self.only_message = Some((message.clone(), Arc::clone(&active)));
         }
@@ -212,6 +216,7 @@ impl<'a> Requests<'a> {
         if disturbs && !self.relay.rules.keeps_grpc_promises {
             self.note_disorder();
         }
+
         if fate.drop {
             self.lost += 1;
             active.count(link, |counts| counts.dropped_requests += 1);
@@ -220,6 +225,7 @@ impl<'a> Requests<'a> {
             }
             return Ok(());
         }
+
         let copy = fate.duplicate.then(|| message.clone());
         if fate.delay.is_zero() {
             self.send_now(message).await?;
@@ -228,6 +234,7 @@ impl<'a> Requests<'a> {
             self.delayed_bytes += message.len();
             let delayed = DelayedMessage { number, message, active: Arc::clone(&active) };
             let mut due = Instant::now() + fate.delay;
+            // gRPC keeps the order of messages, so this one must not overtake those that wait.
             if self.relay.rules.keeps_grpc_promises
                 && let Some((&(last_due, _), _)) = self.delayed.last_key_value()
             {
@@ -235,6 +242,7 @@ impl<'a> Requests<'a> {
             }
             self.delayed.insert((due, number), delayed);
         }
+
         match copy {
             // The copy of a first message waits until it is known whether the request is a stream.
             Some(copy) if self.arrived == 1 => self.copy = Some((copy, active)),

@@ -65,6 +65,8 @@ impl Rivals {
             }
             return;
         };
+
+        // If another pair is being delivered, these two requests are dropped.
         let Ok(turn) = Arc::clone(&self.turn).try_acquire_owned() else { return };
         let watch = Arc::clone(watch);
         let active = Arc::clone(active);

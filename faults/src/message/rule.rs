@@ -157,10 +157,13 @@ mod tests {
             (0..10_000).map(|number| RULE.fate(9, link, number)).collect();
         let count =
             |is: &dyn Fn(&MessageFate) -> bool| fates.iter().filter(|fate| is(fate)).count();
+
         assert!((1800..2200).contains(&count(&|fate| fate.drop)));
         assert!((2800..3200).contains(&count(&|fate| fate.duplicate)));
         let delays = Duration::from_millis(5)..=Duration::from_millis(90);
         assert!(fates.iter().all(|fate| delays.contains(&fate.delay)));
+
+        // The rule loses 10% of the replies.
         let lost = (0..10_000).filter(|&number| RULE.loses_reply(9, link, number)).count();
         assert!((850..1150).contains(&lost), "{lost}");
     }

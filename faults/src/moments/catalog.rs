@@ -147,6 +147,7 @@ impl Catalog {
     ) -> Vec<WantedMoment> {
         let key = MomentRecord::key(class, in_restart);
         let mut steps = BTreeMap::<_, Vec<Candidate<'_>>>::new();
+        // Only a power loss can tear a write.
         let is_torn = |moment: &Moment| matches!(moment, Moment::DuringWrite(_));
         let fits = |moment: &Moment| fits(moment) && (class == "power-loss" || !is_torn(moment));
         for (moment, record) in self.0.iter().filter(|(moment, _)| fits(moment)) {
@@ -157,6 +158,7 @@ impl Catalog {
             let tries = if in_restart { struck * 2 + u128::from(record.restarts) } else { struck };
             steps.entry(moment.step()).or_default().push(Candidate { moment, tries, seen });
         }
+
         let most_seen = u128::from(self.0.values().map(|record| record.seen).max().unwrap_or(0));
         let mut ranked = Vec::new();
         for step in steps.values() {
@@ -167,6 +169,7 @@ impl Catalog {
             let rank = (wanted.tries, !is_torn(&wanted.moment), seen.ilog2());
             ranked.push((rank, wanted));
         }
+
         random.shuffle(&mut ranked);
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, wanted)| wanted).collect()
@@ -211,6 +214,7 @@ mod tests {
             catalog.update(&Moment::Accept, |record| record.seen = count);
             catalog
         };
+
         let mut shared = seen(10);
         shared.add_difference(&seen(10), &seen(12));
         shared.add_difference(&seen(10), &seen(15));
@@ -232,7 +236,9 @@ mod tests {
             catalog.update(&moment, |record| (record.seen, record.struck) = (seen, struck));
             moment
         });
+
         let wanted = catalog.most_wanted("kill", false, |_| true, &mut Random::new(1, 1));
+        // The second moment was seen 900 times, so it is not rare. The third comes last: it was struck before.
         assert_eq!(Vec::from_iter(wanted.iter().map(|wanted| wanted.is_rare)), [true, false, true]);
         assert_eq!(Vec::from_iter(wanted.into_iter().map(|wanted| wanted.moment)), moments[..3]);
     }
@@ -244,7 +250,9 @@ mod tests {
             ("after sync db, before write log", 900),
             ("after sync log, before write db", 800),
             ("after sync log, before write log", 9000),
+            // Too rare beside the most frequent moment.
             ("after sync snap, before write log", 60),
+            // Not between two disk operations.
             ("log applied", 9000),
         ]
         .map(|(text, seen)| {
@@ -252,6 +260,7 @@ mod tests {
             catalog.update(&moment, |record| record.seen = seen);
             moment
         });
+
         assert_eq!(catalog.usual(), Vec::from_iter(&moments[..3]));
     }
 

@@ -108,6 +108,7 @@ impl Moment {
                 _ => format!("the {noun} of `{path}`"),
             }
         };
+
         match self {
             Self::Between(Some(after), before) if after == before => {
                 format!("after {}, before the next one", noun(after))
@@ -156,6 +157,7 @@ impl TryFrom<String> for Moment {
         if text.chars().count() > TEXT_LIMIT {
             return Err(format!("a moment has at most {TEXT_LIMIT} characters"));
         }
+
         Ok(match first_word(&text) {
             ("connect", "") => Self::Connect,
             ("accept", "") => Self::Accept,

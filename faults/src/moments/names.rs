@@ -48,6 +48,7 @@ pub(crate) fn path_kind(path: &str) -> String {
         let run_length = rest.find(|c| !is_in_word(c)).unwrap_or(rest.len());
         let word = &rest[..run_length.max(first.len_utf8())];
         rest = &rest[word.len()..];
+
         let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
         if is_temporary && word.len() >= "tmp".len() + RANDOM_LETTERS {
             kind += "tmpN";
@@ -68,6 +69,7 @@ pub(crate) fn path_kind(path: &str) -> String {
             }
         }
     }
+
     kind.chars().take(KIND_LIMIT).collect()
 }
 
@@ -137,13 +139,18 @@ mod tests {
     #[test]
     fn a_kind_of_file_ignores_numbers_and_ids() {
         for (path, kind) in [
+            // Hexadecimal numbers that a hyphen joins.
             ("member/wal/000000000000000a-00000000000001f3.wal", "member/wal/N.wal"),
+            // A number as a whole word, and at the end of one.
             ("snap/17.tmp", "snap/N.tmp"),
             ("segment12/db", "segmentN/db"),
+            // A UUID, even if a part of it has only letters.
             ("9b1deb4d-face-4bad-9bdd-2b0d7b3dcb6d/meta", "N/meta"),
+            // The random names of temporary files.
             ("tmp-EmHuiM/Tables", "tmp-N/Tables"),
             ("yrzKKRBu/currentEpoch", "N/currentEpoch"),
             ("tmpk_xqzwab.json", "tmpN.json"),
+            // Each whitespace character becomes `_`.
             ("größe\n 1", "größe__N"),
         ] {
             assert_eq!(path_kind(path), kind);

@@ -68,9 +68,11 @@ mod tests {
         memory.remember("once".to_owned());
         memory.remember("twice".to_owned());
         let earlier = memory.clone();
+
         (1..LIFE_THEMES).for_each(|_| memory.begin_theme());
         memory.remember("twice".to_owned());
         assert!(memory.contains("once"));
+
         memory.begin_theme();
         memory.merge(&earlier);
         assert_eq!(["once", "twice"].map(|name| memory.contains(name)), [false, true]);

@@ -62,6 +62,7 @@ impl Player<'_> {
         let environment = self.environment;
         let start = Instant::now();
         let mut last_looks = BTreeMap::new();
+
         while start.elapsed() < aim.within && !*stopped.borrow() {
             let free = self.free_nodes(entry, fault);
             let waited = start.elapsed();
@@ -79,16 +80,19 @@ impl Player<'_> {
                 if free.contains(&node) {
                     last_looks.insert(node, now);
                 }
+
                 let reached =
                     watch(environment, node, command, Stage::Running, &aim.any_of[..due_moments])
                         .await;
                 // The first look at a node only arms its disk, and may report what came earlier.
                 let Some(not_before) = last_look else { continue };
                 let Some((place, moment)) = reached else { continue };
+
                 // A fault for several nodes lets the others reach a moment too.
                 if entry.target.size(free.len()) > 1 && moment.is_on_disk() {
                     sleep(OTHERS_WAIT).await;
                 }
+                // Another fault may have taken the node meanwhile.
                 if self.free_nodes(entry, fault).contains(&node) {
                     return Some(Reached {
                         node,
@@ -99,9 +103,11 @@ impl Player<'_> {
                     });
                 }
             }
+
             // A disk holds the node at its moment, so it can be asked less often.
             sleep(if aim.any_of.iter().all(Moment::is_on_disk) { POLL * 3 } else { POLL }).await;
         }
+
         self.release_disks().await;
         None
     }
@@ -148,6 +154,7 @@ impl Player<'_> {
     ) -> Result<Value, EnvironmentError> {
         let mut others = self.environment.nodes();
         others.retain(|node| !context.nodes.contains(node));
+
         let release_early = async {
             watch_all(self.environment, &others, Release, Stage::Running).await;
             let is_small = SmallForm::of(fault.name(), &context.entry.how).is_some();
@@ -157,9 +164,11 @@ impl Player<'_> {
                 self.release_disks().await;
             }
         };
+
         let inject = async { (fault.inject(context).await, self.environment.now()) };
         let ((injected, in_effect), ()) = tokio::join!(inject, release_early);
         self.release_disks().await;
+
         if injected.is_ok() && context.nodes.contains(&reached.node) {
             self.note_strike(context.entry, reached, in_effect);
         }
@@ -182,12 +191,14 @@ impl Player<'_> {
         let &[node] = context.nodes else { return Ok(None) };
         let arm = stop_at(aim, Duration::ZERO, context.entry.seed);
         watch(environment, node, arm, Stage::Running, &[]).await;
+
         let mut healed = None;
         let mut stopped = context.stopped.clone();
         // If no moment comes, the fault was an ordinary one.
         let mut entry_without_aim = context.entry.clone();
         entry_without_aim.set_aim(None);
         let ordinary = Context { entry: &entry_without_aim, stopped: stopped.clone(), ..*context };
+
         let heal_and_wait = async {
             healed = fault.heal(&ordinary, seen).await.ok();
             tokio::select! {
@@ -196,6 +207,7 @@ impl Player<'_> {
                 else => {}
             }
         };
+
         let moment = async {
             loop {
                 let not_before = environment.now();
@@ -207,6 +219,7 @@ impl Player<'_> {
                 }
             }
         };
+
         let reached = tokio::select! {
             () = heal_and_wait => None,
             reached = moment => Some(reached),
@@ -215,6 +228,7 @@ impl Player<'_> {
             watch(environment, node, Release, Stage::Restart, &[]).await;
             return Ok(healed);
         };
+
         *seen = with_time_limit(
             INJECT_LIMIT,
             "the injection",
@@ -231,6 +245,7 @@ impl Player<'_> {
         let Reached { node, place, moment, not_before, waited } = reached;
         let Some(aim) = entry.aim() else { return };
         let arming_delay = aim.delay(place);
+
         // `exact` waits only for the moment that came, so that a replay strikes there again.
         let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
@@ -239,6 +254,7 @@ impl Player<'_> {
         if let Trigger::At { time } = &mut exact.trigger {
             *time += arming_delay;
         }
+
         let reaction_ns = in_effect.0.saturating_sub(not_before.0);
         let strike = Strike {
             node,
@@ -251,11 +267,13 @@ impl Player<'_> {
                 Some(reaction_ns.div_ceil(1_000_000))
             },
         };
+
         self.update(entry.id, |receipt| {
             receipt.how = exact.how.clone();
             receipt.planned = Some(exact.trigger);
             receipt.set_strike(&strike);
         });
+
         let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
         let class =
             SmallForm::of(&entry.fault, &entry.how).map_or(&*entry.fault, |form| form.name());
@@ -263,6 +281,8 @@ impl Player<'_> {
             *record.struck.entry(MomentRecord::key(class, aim.in_restart)).or_default() += 1
         });
         log.note_growth(in_effect);
+
+        // The recorded round gets the exact entry, too.
         if let Some(round) = log.strikes.last_mut()
             && let Some(recorded) =
                 round.entries.iter_mut().find(|candidate| candidate.seed == entry.seed)

@@ -24,6 +24,7 @@ pub(super) async fn heal(
         Some(administration) => administration.timed_out_changes(context.nodes),
         None => Some(0),
     };
+
     let mut attempt = 1;
     let node_wait_end = Instant::now() + limit;
     loop {
@@ -42,6 +43,7 @@ pub(super) async fn heal(
                 return Err((error, cause));
             }
         }
+
         sleep(HEAL_PAUSE).await;
         // The command of an own fault may need a node that another fault has crashed meanwhile.
         let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);

@@ -133,6 +133,7 @@ impl Nemesis {
             let entry: BoxFuture<'_, _> = Box::pin(player.under_load(entry, played));
             entry
         });
+
         let mut entries = pin!(run_all(entries.collect()));
         let ended = tokio::select! {
             ended = &mut entries => ended,
@@ -141,12 +142,14 @@ impl Nemesis {
                 entries.await
             }
         };
+
         let mut played = PlayedSchedule::default();
         for (receipt, failure) in ended.into_iter().flatten() {
             played.unhealed.extend(failure.map(|reason| (receipt.id, reason)));
             played.receipts.push(receipt);
         }
         played.receipts.sort_by_key(|receipt| receipt.id);
+
         if let Err(error) = player.release_network().await {
             // The id 0 stands for no particular fault.
             played.unhealed.push((0, format!("the network could not be healed: {error}")));
@@ -265,6 +268,7 @@ impl<'a> Player<'a> {
         };
         let struck = reached.as_ref().map(|reached| reached.node);
         let (receipt, is_skipped) = self.begin(entry, fault, event_seen, struck);
+
         let context = Context {
             environment: self.environment,
             wiring: &self.plans,
@@ -273,6 +277,7 @@ impl<'a> Player<'a> {
             cut: &receipt.cut,
             stopped,
         };
+
         if is_skipped {
             let reason = receipt.note.clone().unwrap_or_default();
             let evidence = Evidence { effective: false, reason, evidence: Value::Null };
@@ -281,6 +286,7 @@ impl<'a> Player<'a> {
             }
             return Some(self.end(entry.id, None, Ok(evidence)));
         }
+
         let restarts = restart_time(self.environment.restart_limit(), receipt.nodes.len());
         let inject: TryFuture<'_, Value> = match reached {
             Some(reached) => Box::pin(self.strike(fault, &context, reached)),
@@ -290,6 +296,7 @@ impl<'a> Player<'a> {
         let mut failure =
             injected.as_ref().err().map(|error| format!("could not be injected: {error}"));
         let mut seen = injected.unwrap_or_default();
+
         if failure.is_none() {
             let in_effect = self.environment.now();
             self.update(entry.id, |receipt| receipt.in_effect = Some(in_effect));
@@ -298,6 +305,7 @@ impl<'a> Player<'a> {
                 with_time_limit(longest, "the fault", fault.sustain(&context, &mut seen)).await;
             failure = sustained.err().map(|error| format!("could not continue: {error}"));
         }
+
         let restarted = if restarts_nodes(fault) { context.nodes } else { &[] };
         watch_all(self.environment, restarted, WatchCommand::NewProcess, Stage::Running).await;
         let may_strike_again = failure.is_none() && !*context.stopped.borrow();
@@ -310,6 +318,7 @@ impl<'a> Player<'a> {
                 Err(error) => failure = Some(format!("could not be injected again: {error}")),
             }
         }
+
         let healed = heal(fault, &context, &seen, HEAL_LIMIT + restarts).await;
         if healed.is_err()
             && let Some(proof) = fault.evidence_without_heal(&context, &seen)
@@ -319,6 +328,7 @@ impl<'a> Player<'a> {
                 receipt.set_evidence(proof.evidence);
             });
         }
+
         watch_all(self.environment, restarted, WatchCommand::Report, Stage::Restart).await;
         Some(self.end(entry.id, failure, healed))
     }
@@ -355,6 +365,7 @@ impl<'a> Player<'a> {
         let scope = Scope::of(entry, self.environment);
         let nodes = &scope.nodes;
         let cluster = self.cluster(&active, &scope);
+
         let mut excluded = self.unavailable_nodes(&active, fault, cluster.as_ref(), nodes);
         let spared = if let Some(cluster) = &cluster
             && fault.damages_files()
@@ -367,12 +378,15 @@ impl<'a> Player<'a> {
         excluded.extend(&spared);
         let unchanged: Vec<NodeId> = scope.among(fault.unchanged_nodes(self.environment, entry));
         excluded.extend(&unchanged);
+
+        // A fault that can hit a node which is down ignores the exclusions if it has no other choice.
         let has_no_choice = entry.same_as.is_some()
             || matches!(entry.target, Target::All | Target::Node(_))
             || excluded.len() == nodes.len();
         if has_no_choice && fault.can_target_down_node() {
             excluded.clear();
         }
+
         let leader = self.leader_for(fault, &scope);
         let avoided = entry.target.avoided(nodes, &excluded, &self.environment.leaders());
         let mut random = Random::new(entry.seed, TARGET_STREAM);
@@ -382,6 +396,7 @@ impl<'a> Player<'a> {
             .and_then(|earlier| resolve_again(entry.target, nodes, hit.get(&earlier)?, &excluded))
             .unwrap_or_else(|| resolve(entry.target, nodes, leader, &avoided, &mut random));
         resolved.include(struck.filter(|node| !excluded.contains(node)));
+
         let mut limit_note =
             cluster.as_ref().and_then(|cluster| cluster.admit(entry, fault, &mut resolved.nodes));
         if limit_note.is_none() && resolved.nodes.is_empty() {
@@ -395,12 +410,14 @@ impl<'a> Player<'a> {
         }
         let is_skipped = resolved.nodes.is_empty()
             && (limit_note.is_some() || matches!(entry.target, Target::Node(_)));
+
         let load = cluster
             .map_or(Load::Nodes(0), |cluster| fault.load(entry, cluster.size, &cluster.budget));
         let is_lost = counts_as_lost(fault);
         let is_outage = load == Load::Outage && !is_skipped;
         let load = if limit_note.is_some() { resolved.nodes.len() } else { load.nodes() };
         hit.insert(entry.id, resolved.nodes.clone());
+
         let mut receipt = Receipt::begin(entry, self.environment.now());
         if !resolved.nodes.is_empty() {
             receipt.cut = scope.cut(fault, entry, &resolved.nodes);
@@ -408,6 +425,7 @@ impl<'a> Player<'a> {
         receipt.nodes = resolved.nodes;
         receipt.event_seen = event_seen;
         receipt.note = limit_note.or(resolved.note);
+
         self.environment.record(&entry.fault, event(&receipt, "start"));
         let begun = ActiveFault {
             receipt: receipt.clone(),
@@ -454,14 +472,17 @@ impl<'a> Player<'a> {
         let unrecovered = self.unrecovered.lock().clone();
         let mut lost: BTreeSet<NodeId> =
             scope.among(self.environment.dead_nodes().into_iter().chain(unrecovered));
+
         let now = Instant::now();
         // A node is not lost while the schedule expects it to be down.
         for fault in active.values().filter(|fault| fault.down && now <= fault.expected_end) {
             lost.retain(|node| !fault.receipt.nodes.contains(node));
         }
+
         let counted =
             active.values().filter(|other| other.is_lost).flat_map(|other| &other.receipt.nodes);
         lost.extend(counted.filter(|node| scope.nodes.contains(node)));
+
         let has_outage = active.values().any(|other| other.is_outage);
         let already_lost = |fault: &ActiveFault| {
             fault.receipt.nodes.iter().filter(|node| lost.contains(node)).count()
@@ -491,6 +512,7 @@ impl<'a> Player<'a> {
         let mut active = self.active.lock();
         let ActiveFault { mut receipt, down, .. } =
             active.remove(&id).expect("it was active until now");
+
         let mut heal_error = None;
         match healed {
             Ok(proof) => {
@@ -516,9 +538,11 @@ impl<'a> Player<'a> {
                 }
             }
         }
+
         if let Some(play_error) = play_error {
             receipt.reason = play_error;
         }
+
         self.environment.record(&receipt.fault, event(&receipt, "end"));
         self.environment.receipt(&receipt);
         (receipt, heal_error)

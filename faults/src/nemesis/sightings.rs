@@ -34,6 +34,7 @@ pub(super) async fn watch(
         seen.extend(of_messages.seen);
         reached = reached.or(of_messages.reached);
     }
+
     let mut add = |moment: Moment, log_line: Option<&str>| {
         let is_wanted = |candidate: &Moment| {
             *candidate == moment || log_line.is_some_and(|line| describes_line(candidate, line))
@@ -46,6 +47,7 @@ pub(super) async fn watch(
     for line in environment.new_log_lines(node) {
         add(Moment::of_line(&line), Some(line.as_str()));
     }
+
     let mut log = log.lock().ok()?;
     let counts = connections(environment, node);
     let [opened, accepted] = counts;
@@ -56,10 +58,12 @@ pub(super) async fn watch(
     if accepted > accepted_before {
         add(Moment::Accept, None);
     }
+
     // Only a new process has a first operation. In a running one, the disk has just begun to watch.
     if stage != Stage::Restart {
         seen.retain(|moment, _| !matches!(moment, Moment::Between(None, _)));
     }
+
     for (moment, count) in &seen {
         log.catalog.update(moment, |record| {
             let sum = if stage == Stage::Restart {

@@ -59,6 +59,7 @@ fn for_each(mut visit: impl FnMut(RawFd)) -> nix::Result<()> {
     let folder = open(c"/proc/self/fd", flags, Mode::empty())?;
     let folder_fd = folder.as_raw_fd();
     let mut buffer = [0_u8; 4096];
+
     loop {
         // SAFETY: the pointer and the length describe the buffer.
         let count = unsafe {
@@ -68,6 +69,7 @@ fn for_each(mut visit: impl FnMut(RawFd)) -> nix::Result<()> {
         if entries.is_empty() {
             return Ok(());
         }
+
         // Each `linux_dirent64` holds its own length, and a name that ends with a zero byte.
         while let Some(&[low, high]) = entries.get(LENGTH_OFFSET..LENGTH_OFFSET + 2) {
             let (entry, rest) = entries.split_at(u16::from_ne_bytes([low, high]).into());

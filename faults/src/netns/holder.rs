@@ -148,11 +148,13 @@ impl Holder {
     ) -> io::Result<(usize, i32, Vec<OwnedFd>)> {
         let mut pair = self.pair.lock();
         let Some(socket) = pair.as_ref() else { return Err(gone()) };
+
         let mut answer = [0; REPLY_BYTES];
         let heard = match request {
             None => receive(socket, &mut answer),
             Some(request) => ask(socket, request, &mut answer),
         };
+
         match heard {
             Ok((REPLY_BYTES, rights)) => {
                 let [step, error] = [0, 4].map(|at| {
@@ -241,6 +243,7 @@ fn create_namespaces(
     let _ = sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None);
     // SAFETY: this process uses no other descriptor that it has inherited.
     unsafe { close_all_but(Some(pair.as_raw_fd())) }.map_err(|error| (STEP_CLOSE, error))?;
+
     let mut user = None;
     for _ in 0..count {
         let has_new_user_namespace =
@@ -249,6 +252,7 @@ fn create_namespaces(
         if has_new_user_namespace {
             user = Some(open_file("/proc/self/ns/user").map_err(|error| (STEP_NAME, error))?);
         }
+
         let descriptors = [net.as_raw_fd(), user.as_ref().map_or(-1, AsRawFd::as_raw_fd)];
         let descriptors = if has_new_user_namespace { &descriptors[..] } else { &descriptors[..1] };
         send_reply(pair, 0, Ok(()), descriptors).map_err(|error| (STEP_NAME, error))?;
@@ -298,6 +302,7 @@ fn open_in(namespace: Option<&mut OwnedFd>, resource: u8, made: &mut [RawFd]) ->
     let resource = RESOURCES.get(usize::from(resource)).ok_or(Errno::EINVAL)?;
     let namespace = namespace.ok_or(Errno::EINVAL)?;
     setns(&*namespace, CloneFlags::CLONE_NEWNET)?;
+
     let flags = SockFlag::SOCK_CLOEXEC;
     for descriptor in made {
         let new = match resource {

@@ -86,6 +86,7 @@ impl Machine {
     pub(super) fn boot(&self) -> io::Result<Vec<PowerEffect>> {
         let store = below(&self.root, &self.store);
         let id = fs::read_to_string("/proc/sys/kernel/random/uuid")?;
+
         if store.exists() {
             for overlay in self.folders.iter().filter_map(|folder| folder.overlay.as_ref()) {
                 // Removing a mount point of another namespace unmounts it there.
@@ -96,6 +97,7 @@ impl Machine {
             // What remains ends with the run.
             let _ = old.remove();
         }
+
         let boot_id = below(&self.root, &self.boot_id);
         fs::create_dir(&store)?;
         Confined::entry(&boot_id).write(id)?;
@@ -103,6 +105,7 @@ impl Machine {
         for folder in &self.folders {
             folder.create(&self.root)?;
         }
+
         let is_own = |path: &str| self.folders.iter().any(|own| own.path == Path::new(path));
         let mut effects = Vec::new();
         for (path, emptied) in VOLATILE_FOLDERS.into_iter().zip(EFFECTS) {
@@ -183,6 +186,7 @@ impl OwnFolder {
         if let Some(overlay) = &self.overlay {
             fs::create_dir(below(root, &overlay.place))?;
         }
+
         for entry in fs::read_dir(&self.path)?.flatten() {
             let real = entry.path();
             let name = entry.file_name();

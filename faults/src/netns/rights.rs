@@ -20,12 +20,14 @@ pub(super) fn send(socket: BorrowedFd<'_>, text: &[u8], rights: &[RawFd]) -> nix
     if rights.len() > MAX_DESCRIPTORS {
         return Err(Errno::E2BIG);
     }
+
     let mut control = [0_u64; CONTROL_WORDS];
     let mut part = libc::iovec { iov_base: text.as_ptr().cast_mut().cast(), iov_len: text.len() };
     // SAFETY: `msghdr` has only numbers and pointers, for which zero is a valid value.
     let mut message: libc::msghdr = unsafe { std::mem::zeroed() };
     message.msg_iov = &raw mut part;
     message.msg_iovlen = 1;
+
     if !rights.is_empty() {
         let bytes = size_of_val(rights);
         // SAFETY: both calls only compute a size, from at most 64 bytes.
@@ -45,6 +47,7 @@ pub(super) fn send(socket: BorrowedFd<'_>, text: &[u8], rights: &[RawFd]) -> nix
             std::ptr::copy_nonoverlapping(rights.as_ptr().cast::<u8>(), place, bytes);
         }
     }
+
     // SAFETY: everything that `message` points to lives until the call has returned, and the kernel only reads it.
     let sent = unsafe { libc::sendmsg(socket.as_raw_fd(), &raw const message, libc::MSG_NOSIGNAL) };
     Errno::result(sent).map(drop)
@@ -86,10 +89,12 @@ mod tests {
         let flags = SockFlag::SOCK_CLOEXEC;
         let (sender, other) =
             socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags).unwrap();
+
         for count in [0, 1, 3, MAX_DESCRIPTORS] {
             let pipes: Vec<_> = (0..count).map(|_| std::io::pipe().unwrap()).collect();
             let raw: Vec<RawFd> = pipes.iter().map(|(_, write)| write.as_raw_fd()).collect();
             send(sender.as_fd(), b"text", &raw).unwrap();
+
             let mut text = [0; 8];
             let (bytes, rights) = receive(other.as_fd(), &mut text).unwrap();
             assert_eq!((&text[..bytes], rights.len()), (&b"text"[..], count));
@@ -99,6 +104,7 @@ mod tests {
                 assert_eq!(arrived, sent);
             }
         }
+
         assert_eq!(send(sender.as_fd(), b"text", &[0; MAX_DESCRIPTORS + 1]), Err(Errno::E2BIG));
         drop(sender);
         assert_eq!(receive(other.as_fd(), &mut [0; 8]).unwrap().0, 0, "nobody is there any more");

@@ -206,6 +206,8 @@ mod tests {
         let drawn: Vec<u128> = (0..4000).map(|slot| stalls.extra(9, slot).as_millis()).collect();
         let stalled = drawn.iter().filter(|&&ms| ms > 0).count();
         let again = drawn.iter().filter(|&&ms| ms > 200).count();
+
+        // A tenth of the 4000 slots stall, and a tenth of those stall again.
         assert!((320..480).contains(&stalled), "{stalled}");
         assert!((20..70).contains(&again), "{again}");
         assert!(drawn.iter().all(|ms| [0, 200, 400, 800, 1600, 3200].contains(ms)));
@@ -215,6 +217,8 @@ mod tests {
     fn a_flap_holds_first_and_then_lets_go() {
         let ms = Duration::from_millis;
         let flap = FlapPeriod { held: ms(30), free: ms(70) };
+
+        // Each result says whether the link is held, and when that changes.
         assert_eq!(flap.at(ms(0)), (true, ms(30)));
         assert_eq!(flap.at(ms(30)), (false, ms(100)));
         assert_eq!(flap.at(ms(129)), (true, ms(130)));

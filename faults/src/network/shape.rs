@@ -220,6 +220,7 @@ const ENUMERATED_NODES: usize = 5;
 pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec<NodeId>> {
     let node_at = |index: usize| NodeId(u16::try_from(index + 1).unwrap_or(u16::MAX));
     let largest_minority = nodes.saturating_sub(1) / 2;
+
     if nodes > ENUMERATED_NODES {
         let mut all: Vec<NodeId> = (0..nodes).map(node_at).collect();
         let mut draw_side = || {
@@ -231,6 +232,7 @@ pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec
         };
         return (0..count).map(|_| draw_side()).collect();
     }
+
     // Each bit pattern stands for one subset of the nodes.
     let mut sides = Vec::new();
     for subset in 1_usize..(1 << nodes) {
@@ -240,6 +242,7 @@ pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec
             sides.push(side);
         }
     }
+
     random.shuffle(&mut sides);
     sides
 }

@@ -80,6 +80,7 @@ impl Capture {
             return;
         }
         let Some(packet) = frame::ip_packet(frame) else { return };
+
         // The interface is an index into `INTERFACES`.
         let (interface, comment) = match fate {
             Fate::Delivered => (0, None),
@@ -89,12 +90,14 @@ impl Capture {
             Fate::Dropped(why) => (2, Some(format!("dropped: {why}"))),
             Fate::Forged => (3, None),
         };
+
         let (start, start_since_epoch) = self.origin;
         let micros = (start_since_epoch + now.saturating_duration_since(start)).as_micros();
         let length = packet.len() as u32;
         let mut body = words(&[interface, (micros >> 32) as u32, micros as u32, length, length]);
         body.extend(packet);
         let block = block(PACKET, body, comment.map(|text| (COMMENT_OPTION, text.into_bytes())));
+
         let size = block.len();
         if size > self.room_bytes {
             self.totals.full = Some(now);
@@ -192,8 +195,10 @@ mod tests {
         let mut capture =
             Capture::start(file.reopen().unwrap(), &Table::numbered(&[]), 1000).unwrap();
         let frame = frame::ip_frame(Ipv4Addr::LOCALHOST, Ipv4Addr::LOCALHOST, 17, &[7; 201]);
+
         (0..9).for_each(|_| capture.add(Instant::now(), &frame, Fate::Delivered));
         assert!(capture.finish().unwrap().full.is_some());
+
         let bytes = std::fs::read(file.path()).unwrap();
         assert_eq!(packets(&bytes), [("delivered", frame::ip_packet(&frame).unwrap()); 3]);
     }

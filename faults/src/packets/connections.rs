@@ -135,6 +135,7 @@ impl Connections {
         if known.is_some_and(|known| known.first_sequence == first_sequence && !known.is_reset) {
             return;
         }
+
         // The sweep takes long, so a table that stays full is swept only now and then.
         self.last_id += 1;
         if self.tracked.len() >= MAX_TRACKED && self.last_id.is_multiple_of(SWEEP_PERIOD) {
@@ -144,6 +145,7 @@ impl Connections {
             self.tracked.remove(&key(syn));
             return;
         }
+
         let end = |host, address| End {
             host,
             address,

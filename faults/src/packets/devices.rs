@@ -58,12 +58,14 @@ fn connect_host(
     let mtu = if table.spread.is_some() { trunk::MTU } else { MTU };
     let host_netlink = namespaces.netlink(host)?;
     let host_handle = handle(namespaces, host)?;
+
     let port = Port::Host(host);
     let (_, switch_namespace) = switch_handle.descriptors();
     let (_, host_namespace) = host_handle.descriptors();
     let switch_end =
         Device { index: index(port), name: &name(port), mtu, namespace: switch_namespace };
     let host_end = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: host_namespace };
+
     let set_up = || {
         switch_netlink.add_pair(&switch_end, &host_end, mac_of(address(host)))?;
         switch_netlink.bring_up(switch_end.index, IFF_NOARP)?;

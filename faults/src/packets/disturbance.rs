@@ -109,6 +109,7 @@ impl Disturbances {
                 _ => continue,
             };
             let Some((random, counts)) = active.links.get_mut(&link) else { continue };
+
             let is_hit = match active.connection {
                 Some(ends) => holds && ends == key(packet),
                 None => packet.payload_bytes > 0 && random.chance(active.percent.into()),
@@ -116,12 +117,14 @@ impl Disturbances {
             if !is_hit {
                 continue;
             }
+
             active.connection = Some(key(packet));
             counts.sent += 1;
             counts.affected += 1;
             if !holds {
                 return Some(Interception::Reset);
             }
+
             if active.held_bytes >= QUEUE_LIMIT_BYTES {
                 return Some(Interception::Overflow);
             }
@@ -147,6 +150,7 @@ impl Disturbances {
             if copies == 0 || !random.chance((*percent).into()) {
                 continue;
             }
+
             match *disturbance {
                 Disturbance::HoldConnection | Disturbance::ResetConnection => {}
                 Disturbance::Lose => {
@@ -170,6 +174,7 @@ impl Disturbances {
                 }
             }
         }
+
         if let Some(passed) = self.passed.get_mut(&link) {
             *passed += copies as u64;
         }

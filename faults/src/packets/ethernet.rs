@@ -234,12 +234,19 @@ mod tests {
     fn a_silent_container_is_found_lost_and_found_at_another_hardware_address() {
         let mut lab = lab();
         let answer = |mac| Arp::parse(&Arp::probe(N1_FRONT, OLD)).unwrap().answer(OLD, mac);
+
+        // An unknown container is sought by broadcast.
         assert_eq!((receiver(&mut lab), round(&mut lab)), (None, Some(EVERYONE)));
         assert_eq!(lab.receive(FRONT, &answer(OLD)), None);
+
+        // It falls silent. It is asked directly and then by broadcast, and keeps its address meanwhile.
         let asked: Vec<_> = (1..GONE_AFTER).map(|_| round(&mut lab)).collect();
         assert_eq!(asked[..3], [None, Some(OLD), Some(EVERYONE)]);
         assert_eq!(receiver(&mut lab), Some(OLD));
+
+        // After `GONE_AFTER` rounds, the address is forgotten.
         assert_eq!((round(&mut lab), receiver(&mut lab)), (Some(EVERYONE), None));
+
         lab.receive(FRONT, &answer(NEW));
         assert_eq!(receiver(&mut lab), Some(NEW));
     }
@@ -256,6 +263,7 @@ mod tests {
     #[test]
     fn nothing_is_addressed_to_the_machine() {
         let mut lab = lab();
+        // The machine's own address, the broadcast address, and a multicast address.
         for mac in [MACHINE, EVERYONE, [1, 0, 0x5e, 0, 0, 1]] {
             assert_eq!(lab.receive(FRONT, &datagram(mac, N1_FRONT)), None);
             assert_eq!(receiver(&mut lab), None);

@@ -60,6 +60,7 @@ impl Packet {
     pub(super) fn parse(frame: &[u8]) -> Option<Self> {
         let ip = ip_packet(frame)?;
         let body = ip_body(ip)?;
+
         // Only the first fragment of a packet has ports.
         // Byte offsets in IPv4: fragment 6, protocol 9, source 12, destination 16. In TCP: ports 0
         // and 2, sequence 4, acknowledgement 8, header length 12, flags 13.
@@ -76,10 +77,12 @@ impl Packet {
             Some(UDP) if body.len() >= UDP_HEADER_BYTES => (UDP_HEADER_BYTES, None),
             _ => (0, None),
         };
+
         let endpoint = |address_offset, port_offset| {
             let port = if header_bytes > 0 { short(body, port_offset) } else { 0 };
             SocketAddrV4::new(long(ip, address_offset).into(), port)
         };
+
         // A packet other than a TCP segment counts as at least one byte.
         let least = if segment.is_some() { 0 } else { 1 };
         let payload_bytes = body.len().saturating_sub(header_bytes).max(least) as u64;

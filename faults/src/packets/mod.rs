@@ -209,16 +209,19 @@ impl PacketNetwork {
             .map_err(|why| NamespaceError::Forbidden { what: "setting up a packet socket", why })?;
         let socket = Arc::new(socket);
         let table = Arc::new(table);
+
         let now = Instant::now();
         let mut ports = Ethernet::new(Arc::clone(&socket), Arc::clone(&table), now);
         ports.trunk = trunk;
         let switch = Switch::new(table, base, ports, now);
         let shared = Arc::new(Shared { switch: Mutex::new(switch), turn: Mutex::new(()) });
+
         let (wake, woken) = UnixStream::pair()?;
         wake.set_nonblocking(true)?;
         let theirs = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("packets".to_owned());
         let thread = thread.spawn(move || carry(&theirs, &socket, ring, &woken))?;
+
         Ok(Self {
             shared,
             wake,
@@ -366,6 +369,7 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut wake_ups: &
     if let Some(trunk_socket) = &trunk_socket {
         sources.push(PollFd::new(trunk_socket.as_fd(), PollFlags::POLLIN));
     }
+
     loop {
         let mut switch = shared.switch();
         let now = Instant::now();
@@ -377,6 +381,7 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut wake_ups: &
         let due = timers.into_iter().flatten().min();
         let timeout = due.map(|due| due.saturating_duration_since(Instant::now()));
         drop(switch);
+
         // An interrupted wait only causes one more turn.
         let has_polled = ppoll(&mut sources, timeout.map(Into::into), None).is_ok();
         let wake_source = &sources[0];

@@ -43,6 +43,7 @@ impl PacketNetwork {
             .values()
             .find(|interface| interface.host == node)
             .map(|interface| interface.port);
+
         Ok(match (step, port) {
             (_, None | Some(Port::Trunk(_))) => Vec::new(),
             (PowerStep::Off, _) => {

@@ -46,6 +46,7 @@ impl PacketSocket {
         socket.set(PACKET_VERSION, &TPACKET_V2)?;
         socket.set(PACKET_VNET_HDR, &1)?;
         socket.set(PACKET_QDISC_BYPASS, &1)?;
+
         let sizes = [BLOCK_BYTES, RING_BYTES.get() / BLOCK_BYTES, SLOT_BYTES, SLOTS];
         socket.set(PACKET_RX_RING, &sizes.map(|size| size as libc::c_uint))?;
         let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
@@ -56,6 +57,7 @@ impl PacketSocket {
         Errno::result(unsafe {
             libc::madvise(memory.as_ptr(), RING_BYTES.get(), libc::MADV_DONTFORK)
         })?;
+
         let all_devices = address(0);
         let size = size_of_val(&all_devices) as libc::socklen_t;
         // SAFETY: the pointer and the size describe `all_devices`.

@@ -81,9 +81,11 @@ fn a_stream_arrives_whole_despite_repeated_and_reordered_packets() {
     let listener = listen(&network);
     network.begin(1, &[LINK], Disturbance::Repeat, 5, 1);
     network.begin(2, &[LINK], Disturbance::Reorder(Duration::from_millis(2)), 5, 2);
+
     let mut caller = call(&network, N1, address(N2)).unwrap();
     let (mut callee, from) = listener.accept().unwrap();
     assert_eq!(from.ip(), address(N1));
+
     let sent: Vec<u8> = (0..1_000_000_u32).flat_map(u32::to_ne_bytes).collect();
     let mut received = Vec::new();
     std::thread::scope(|scope| {
@@ -92,6 +94,7 @@ fn a_stream_arrives_whole_despite_repeated_and_reordered_packets() {
         callee.set_read_timeout(Some(PATIENCE)).unwrap();
         callee.read_to_end(&mut received).unwrap();
     });
+
     assert!(received == sent);
     assert!([1, 2].into_iter().all(|id| network.end(id)[&LINK].affected > 0));
     assert_eq!(network.totals().overflowed, 0);
@@ -106,13 +109,16 @@ fn datagrams_wait_behind_a_cut_and_large_ones_arrive_whole() {
         network.namespaces.has_udp_port(N1, PORT)
             && !network.namespaces.has_udp_port(CLIENTS, PORT)
     );
+
     follow(&network, LinkRule::hold(Heal::Deliver));
     one.send_to(&[7; 20_000], (address(N2), PORT)).unwrap();
+    // The datagram travels in fragments.
     await_held(&network, 3);
     let mut buffer = vec![0; 30_000];
     other.set_nonblocking(true).unwrap();
     assert_eq!(other.recv(&mut buffer).unwrap_err().kind(), ErrorKind::WouldBlock);
     other.set_nonblocking(false).unwrap();
+
     follow(&network, LinkRule::default());
     assert_eq!(other.recv(&mut buffer).unwrap(), 20_000);
 }
@@ -124,14 +130,18 @@ fn kernels_accept_the_resets_of_a_cut_and_of_a_refusal() {
     let mut caller = call(&network, N1, address(N2)).unwrap();
     let (mut callee, _) = listener.accept().unwrap();
     callee.set_read_timeout(Some(PATIENCE)).unwrap();
+
     follow(&network, LinkRule::hold(Heal::Cut));
     caller.write_all(b"lost").unwrap();
     await_held(&network, 1);
     follow(&network, LinkRule::accepting(AcceptPolicy::Refuse));
+
     for end in [&mut caller, &mut callee] {
         assert_eq!(end.read(&mut [0; 4]).unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
     assert_eq!(call(&network, N1, address(N2)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+
+    // The rule does not apply to clients.
     let _client = call(&network, CLIENTS, address(N2)).unwrap();
     let _accepted = listener.accept().unwrap();
     assert_eq!(network.client_connections().len(), 1);
@@ -143,17 +153,21 @@ fn a_host_without_power_is_silent_and_then_resets_only_what_is_sent_to_it() {
     let listener = listen(&network);
     let [mut idle, mut busy] = [N1, CLIENTS].map(|from| call(&network, from, address(N2)).unwrap());
     let accepted = [(); 2].map(|()| listener.accept().unwrap());
+
     network.switch_power(N2, PowerStep::Off).unwrap();
     drop((listener, accepted));
     let effects = network.switch_power(N2, PowerStep::Reset).unwrap();
     assert!(effects.contains(&PowerEffect::NewNetworkStack), "{effects:?}");
+
     // The port has no `SO_REUSEADDR`, so any socket of the old host would block it.
     let _listener = listen(&network);
     assert!(!network.namespaces.can_connect(N1, SocketAddrV4::new(address(N2), PORT)));
     network.switch_power(N2, PowerStep::On).unwrap();
+
     busy.write_all(b"?").unwrap();
     assert_eq!(busy.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
     call(&network, N1, address(N2)).unwrap();
+
     // An orphan would repeat its FIN after 200 ms and after 600 ms.
     idle.set_read_timeout(Some(Duration::from_millis(700))).unwrap();
     assert_eq!(idle.read(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
@@ -167,6 +181,7 @@ fn a_machine_keeps_its_own_folders_and_boot_id_until_its_power_fails() {
     std::fs::write(other.path().join("program"), "linked\n").unwrap();
     let namespaces = &network.namespaces;
     namespaces.create_machines(&crate::netns::VOLATILE_FOLDERS, &[needed.path().into()]).unwrap();
+
     let run = |node, line: &str| {
         let host = namespaces.handle(node).unwrap();
         let mut command = std::process::Command::new("sh");
@@ -176,6 +191,7 @@ fn a_machine_keeps_its_own_folders_and_boot_id_until_its_power_fails() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
+
     let look = |node| {
         let seen = run(
             node,
@@ -184,15 +200,21 @@ fn a_machine_keeps_its_own_folders_and_boot_id_until_its_power_fails() {
         let (id, files) = seen.split_once('\n').unwrap();
         (id.to_owned(), files.to_owned())
     };
+
     let (first, _) = look(N1);
     run(N1, "for at in /run /tmp /dev/shm $N; do printf x >$at/own; done");
     assert_eq!(look(N1), (first.clone(), "xxx".to_owned()));
     assert!(look(N2).0 != first && look(N2).1.is_empty());
+
+    // A node cannot change the real files that it sees.
     run(N1, "mkdir -p $O; echo changed >$O/program; rm -r $O");
     assert_eq!(std::fs::read(other.path().join("program")).unwrap(), b"linked\n");
+
+    // A reboot brings a new boot id and empty folders, but keeps the needed folder.
     assert_eq!(network.switch_power(N1, PowerStep::Reset).unwrap().len(), 7);
     assert!(look(N1).0 != first && look(N1).1.is_empty());
     assert_eq!(run(N1, "cat $N/own; cd $N; pwd -P"), format!("x{}\n", needed.path().display()));
+
     if run(N1, "stat -fc %T /tmp") == "tmpfs\n" {
         return eprintln!("skipped: the kernel allows no overlay of /tmp");
     }
@@ -205,9 +227,11 @@ fn a_call_to_the_outside_fails_at_once() {
     let Some(network) = network() else { return };
     let outside = Ipv4Addr::new(192, 0, 2, 1);
     assert_eq!(call(&network, CLIENTS, outside).unwrap_err().kind(), ErrorKind::NetworkUnreachable);
+
     let socket = udp(&network, N1);
     socket.connect((outside, 53)).and_then(|()| socket.send(b"?")).unwrap();
     assert_eq!(socket.recv(&mut [0]).unwrap_err().kind(), ErrorKind::NetworkUnreachable);
+
     let totals = network.totals();
     assert_eq!((totals.delivered, totals.outside.len()), (0, 2));
 }

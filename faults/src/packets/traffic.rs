@@ -136,7 +136,9 @@ mod tests {
             monitor.hold(link);
             monitor.now += Duration::from_secs(1);
         }
+
         let buckets = &monitor.traffic.links[&link];
+        // The buckets have grown to about 656 s each, and still count one packet for every second.
         assert_eq!((buckets.len(), merge(buckets).held, buckets[0].held), (132, 86_400, 656));
     }
 }

@@ -300,6 +300,7 @@ impl ActivePlan {
         let plan = self.0.plan.borrow();
         let resets = self.0.resets.borrow();
         let resets_of = |scope| resets.get(&scope).copied().unwrap_or_default();
+
         let (rule, resets) = match direction {
             Direction::Peer(link) => {
                 let scope = RuleScope::Link(link);
@@ -310,6 +311,7 @@ impl ActivePlan {
                 let all = RuleScope::Clients(node, inward);
                 let has_own_rule = plan.connections.contains_key(&connection);
                 let rule = rule_of(&plan, if has_own_rule { own_scope } else { all });
+
                 let own_resets = resets_of(own_scope);
                 let node_resets = resets_of(all);
                 let seed = if has_own_rule { own_resets.seed } else { node_resets.seed };
@@ -323,6 +325,7 @@ impl ActivePlan {
                 )
             }
         };
+
         CurrentRule { rule, resets, since: self.0.since.borrow().get(&rule.pace.seed).copied() }
     }
 

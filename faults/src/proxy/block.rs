@@ -96,14 +96,18 @@ mod tests {
             |block: &AddressBlock| [block.known(NodeId(7)).unwrap(), block.own(NodeId(7)).unwrap()];
         let all: BTreeSet<_> = blocks.iter().flat_map(of).collect();
         assert_eq!(all.len(), 10, "{all:?}");
+
         for address in &all {
             assert!(address.is_loopback() && node_at(*address) == Some(NodeId(7)), "{address}");
             TcpListener::bind((*address, 0)).unwrap();
         }
+
+        // Only the numbers 1 to 254 can be the last byte of an address.
         assert!([0, 255, 256].map(NodeId).iter().all(|&node| blocks[0].known(node).is_none()));
         for other in ["127.0.0.1", "10.77.0.1", "127.128.0.255", "127.192.0.1"] {
             assert_eq!(node_at(other.parse().unwrap()), None, "{other}");
         }
+
         let first = of(&blocks[0]);
         drop(blocks);
         // A child that another test has just forked may hold a copy of the name for a moment.

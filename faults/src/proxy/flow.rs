@@ -99,6 +99,7 @@ impl Flow {
             Direction::Client { inward: true, .. } => 0,
             _ => 1,
         };
+
         Self {
             direction,
             counters: Arc::clone(active_plan.shared().counters(direction)),
@@ -210,6 +211,7 @@ impl Flow {
     fn write_due(&mut self, to: &mut ProxySocket, now: Instant, interest: &mut FlowInterest) {
         interest.write = false;
         interest.wake = None;
+
         while !self.holds() {
             let Some(chunk) = self.queue.front_mut() else { break };
             if chunk.due > now {
@@ -232,6 +234,7 @@ impl Flow {
                 Err(_) => return self.give_up(),
             }
         }
+
         self.deliver_end(to, now, interest);
     }
 
@@ -278,10 +281,12 @@ impl Flow {
             interest.read = false;
             return self.notice_late_reset(from, now);
         }
+
         interest.read = self.queued < self.capacity();
         if !interest.read {
             return false;
         }
+
         let end = match from.read(scratch) {
             Ok(None) => return false,
             // An earlier read or write has failed, so this end of the stream is not orderly.
@@ -328,6 +333,7 @@ impl Flow {
         add(&self.counters.read, bytes.len());
         add(&self.counters.waiting, bytes.len());
         self.queued += bytes.len();
+
         let rule = self.current_rule.rule;
         if rule.holds() {
             add(&self.counters.held, bytes.len());
@@ -341,6 +347,7 @@ impl Flow {
                 Err(_) => return self.give_up(),
             }
         }
+
         let slow = rule.is_slow().then_some((now, rule.delay));
         while !bytes.is_empty() {
             let (size, due) = self.pacer.piece(&self.current_rule, bytes.len(), now);

@@ -80,6 +80,7 @@ impl Ingress {
                 .map(SocketNetwork::Namespace)
                 .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
         };
+
         for &target in &nodes {
             let route = |address_kind, source| {
                 Ok::<_, io::Error>(Route { address_kind, network: network(target)?, source })
@@ -87,6 +88,7 @@ impl Ingress {
             // A loopback address cannot call a node outside the namespace.
             let source = if namespaces.is_shared() { None } else { Some(Ipv4Addr::LOCALHOST) };
             ingress.open_for_clients(target, route(TargetAddress::Clients, source)?)?;
+
             for &dialler in nodes.iter().filter(|&&dialler| dialler != target) {
                 for &number in numbers {
                     let called = SocketAddrV4::new(netns::address(target), number);
@@ -115,10 +117,12 @@ impl Ingress {
                 "a node's number must be 1 to 254, because it is the last byte of its address";
             address.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))
         };
+
         for &target in nodes {
             let route =
                 |address_kind, source| Route { address_kind, network: SocketNetwork::Here, source };
             ingress.open_for_clients(target, route(TargetAddress::Clients, None))?;
+
             // The proxy listens on the address that peers know, and forwards to the one on which the node listens.
             let proxy_ip = required(block.known(target))?;
             let node_ip = required(block.own(target))?;
@@ -133,6 +137,7 @@ impl Ingress {
                     allowed_callers.collect::<io::Result<_>>()?,
                     Arc::clone(callers),
                 );
+
                 for &dialler in nodes.iter().filter(|&&dialler| dialler != target) {
                     let link = Link::new(dialler, target);
                     ingress.peers.entry(link).or_insert(open.address.into());

@@ -212,12 +212,14 @@ impl Port {
         if before == accept {
             return Ok(());
         }
+
         self.listen_again(before)?;
         if matches!(accept, AcceptPolicy::Hang | AcceptPolicy::Refuse) {
             while let Some(stream) = self.accept_now() {
                 self.admit(stream, active_plan);
             }
         }
+
         let mut state = self.state.borrow_mut();
         match accept {
             AcceptPolicy::Serve | AcceptPolicy::Reset => {}
@@ -235,6 +237,7 @@ impl Port {
                 }
             }
         }
+
         state.accept = accept;
         if let Some(waker) = &state.waker {
             waker.wake_by_ref();
@@ -352,6 +355,7 @@ impl Port {
         let directions = caller_state.caller.directions(id);
         let [forth, _] = directions;
         let shared = active_plan.shared();
+
         let accept = self.state.borrow().accept;
         if accept == AcceptPolicy::Reset || shared.connections() >= MAX_CONNECTIONS {
             let counters = shared.counters(forth);
@@ -360,6 +364,7 @@ impl Port {
             ProxySocket::new(stream).reset();
             return;
         }
+
         let Caller { target: node, dialler } = caller_state.caller;
         let is_client = dialler.is_none();
         let client_address = if is_client { stream.peer_addr().ok() } else { None };
@@ -370,6 +375,7 @@ impl Port {
             forwarded_bytes: [0; 2],
         });
         let registration = shared.register(id, client);
+
         let connection_seed = caller_state.next_connection_seed(forth);
         let connection = Connection::new(
             ProxySocket::new(stream),
@@ -418,6 +424,7 @@ async fn identify_and_admit(
     let accepted = if shared.connections() < MAX_CONNECTIONS { ends } else { None };
     let mut dialler = ProxySocket::new(stream);
     let registration = shared.register(next_connection(), None);
+
     let who = match accepted {
         Some(accepted) => callers.who(accepted).await,
         None => None,
@@ -426,6 +433,7 @@ async fn identify_and_admit(
         shared.count_unknown();
         return dialler.reset();
     };
+
     let CallerState { caller, route, .. } = caller_state;
     let directions = caller.directions(registration.id);
     let [forth, _] = directions;

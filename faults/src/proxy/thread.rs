@@ -30,10 +30,12 @@ pub(super) async fn serve(
     // and every later command fails with `ProxyError::Gone`.
     let ports = open.into_iter().map(|port| Port::new(port).map(Rc::new));
     let Ok(ports) = ports.collect::<Result<Vec<_>, _>>() else { return };
+
     let active_plan = ActivePlan::new(shared);
     for port in &ports {
         tokio::task::spawn_local(port::listen(Rc::clone(port), active_plan.clone()));
     }
+
     loop {
         let command = tokio::select! {
             command = inbox.recv() => command,
@@ -43,6 +45,7 @@ pub(super) async fn serve(
                 continue;
             }
         };
+
         match command {
             None => return,
             Some(Command::Apply(plan, reply)) => {

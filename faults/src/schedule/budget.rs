@@ -82,10 +82,12 @@ impl Budget {
         by_start.sort_by_key(|entry| entry.trigger.earliest());
         let roots = roots(entries);
         let followed = BTreeSet::from_iter(entries.iter().filter_map(|entry| entry.same_as));
+
         let mut active: Vec<Active<'_>> = Vec::new();
         for entry in by_start {
             let Some(fault) = registry::by_name(&entry.fault) else { continue };
             active.retain(|other| other.end > entry.trigger.earliest());
+
             if active.len() >= MAX_ACTIVE {
                 return Err(format!(
                     "entry {}: more entries may be in effect at once than the limit of {MAX_ACTIVE}",
@@ -100,6 +102,7 @@ impl Budget {
                     entry.fault, twin.entry.id, entry.id
                 ));
             }
+
             let group = match only_node(entry, nodes) {
                 _ if counting == Counting::Cautious => Group::Chain(certain_root(entry, entries)),
                 // The rest of a chain chooses other nodes if this one is down.
@@ -114,6 +117,7 @@ impl Budget {
                 group: if clash.is_some() { Group::Chain(roots[&entry.id]) } else { group },
                 end: counting.end(entry, fault),
             });
+
             let may_lose_all = counting == Counting::WithOutages && self.survives_outage(nodes);
             if !may_lose_all {
                 self.check_load(&active, nodes).map_err(|excess| clash.unwrap_or(excess))?;
@@ -132,11 +136,13 @@ impl Budget {
                 ids()
             ));
         }
+
         let mut groups: BTreeMap<Group, usize> = BTreeMap::new();
         for fault in active {
             let largest = groups.entry(fault.group).or_default();
             *largest = fault.load.nodes().max(*largest);
         }
+
         let lost: usize = groups.values().sum();
         if lost > self.down {
             return Err(format!(

@@ -44,18 +44,22 @@ async fn a_call_that_hangs_is_answered_after_the_heal() {
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     crosses(&mut dialler, &mut target, b"known to the proxies").await;
+
     let before = lab.proxies.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
     assert!(!is_answered(port(&lab)).await, "somebody answered");
     let caller = tokio::spawn(TcpStream::connect(port(&lab)));
     tokio::time::sleep(Duration::from_millis(100)).await;
+    // The connection that existed before still works in both directions.
     crosses(&mut dialler, &mut target, b"connected").await;
     crosses(&mut target, &mut dialler, b"before").await;
     assert!(!caller.is_finished());
+
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let passage = after.counters[&link(1, 2)].since(&before.counters[&link(1, 2)]);
     // One caller retried after a second, and the other has tried once.
     assert!(passage.unanswered >= 2, "{passage:?}");
     assert_eq!((passage.opened, passage.dialled), (0, 0));
+
     let mut late = soon("connect", caller).await.unwrap().unwrap();
     let mut reached = lab.accept(2).await;
     crosses(&mut late, &mut reached, b"late").await;
@@ -133,13 +137,16 @@ async fn a_port_follows_the_plan_while_a_child_process_is_being_started() {
 async fn a_call_is_accepted_and_reset() {
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
+
     lab.proxies.apply(calls_are(AcceptPolicy::Reset)).await.unwrap();
     match soon("connect", TcpStream::connect(port(&lab))).await {
         Ok(mut stream) => is_reset(&mut stream).await,
         Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset),
     }
+
     crosses(&mut dialler, &mut target, b"connected").await;
     assert_eq!((lab.counters(1, 2).refused, lab.counters(1, 2).opened), (1, 1));
+
     lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     lab.pair(1, 2).await;
 }
@@ -152,6 +159,7 @@ async fn policies_follow_each_other_and_other_ports_are_not_touched() {
     for (before, after) in all.into_iter().flat_map(|a| all.map(|b| (a, b))) {
         lab.proxies.apply(calls_are(before)).await.unwrap();
         lab.proxies.apply(calls_are(after)).await.unwrap();
+
         let call = TcpStream::connect(port(&lab));
         let answer = tokio::time::timeout(Duration::from_millis(40), call).await;
         let is = match answer {
@@ -167,6 +175,7 @@ async fn policies_follow_each_other_and_other_ports_are_not_touched() {
                 AcceptPolicy::Serve
             }
         };
+
         assert_eq!(is, after, "after {before:?}");
         lab.pair(2, 1).await;
     }
@@ -181,6 +190,7 @@ async fn who_had_connected_before_is_served() {
         for _ in 0..10 {
             early.push(lab.dial(1, 2).await);
         }
+
         lab.proxies.apply(calls_are(accept)).await.unwrap();
         for mut dialler in early {
             let mut target = lab.accept(2).await;

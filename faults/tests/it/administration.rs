@@ -72,6 +72,7 @@ async fn leadership_moves_to_a_node_that_does_not_lead() {
     let receipt = play_fault(&stage, "transfer", Target::Follower).await;
     assert!(receipt.effective, "{}", receipt.reason);
     assert_ne!(receipt.nodes, [NodeId(2)]);
+
     let stage = FakeEnvironment::new(3);
     stage.fail("transfer", 1);
     assert!(!play_fault(&stage, "transfer", Target::Follower).await.effective);
@@ -84,6 +85,7 @@ async fn one_node_without_a_snapshot_spoils_no_other() {
     let receipt = play_fault(&stage, "snapshot", Target::All).await;
     assert!(receipt.effective, "{}", receipt.reason);
     assert_eq!(receipt.evidence["taken"].as_array().unwrap().len(), 2);
+
     stage.fail("snapshot", 3);
     assert!(!play_fault(&stage, "snapshot", Target::All).await.effective);
 }
@@ -138,8 +140,11 @@ async fn a_change_is_stuck_only_if_the_last_attempt_to_heal_timed_out() {
     let stage = FakeEnvironment::new(5);
     let schedule = Schedule { entries: vec![entry] };
     for (verb, times, cause) in [
+        // The third attempt succeeds.
         ("admit", 2, None),
+        // All three attempts time out in the change of members.
         ("admit", 3, Some(Cause::MembersUnchanged)),
+        // All three attempts fail, but not in a change of members.
         ("replace", 3, Some(Cause::Other)),
     ] {
         stage.fail(verb, times);

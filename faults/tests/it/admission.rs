@@ -31,6 +31,7 @@ async fn a_dead_node_shrinks_faults_or_has_them_skipped() {
     let environment = cluster(5, &[2]);
     let faults = [(1, "kill", "one"), (3, "kill", "minority"), (5, "kill", "all")];
     let receipts = play(&environment, &faults).await;
+
     let hit: Vec<_> =
         receipts.iter().map(|receipt| (receipt.nodes.len(), receipt.effective)).collect();
     assert_eq!(hit, [(1, true), (1, true), (0, false)]);
@@ -47,6 +48,7 @@ async fn a_node_that_restarts_slowly_counts_until_it_is_back() {
     let faults =
         [(1, "kill", "one"), (5, "partition", "one"), (6, "pause", "one"), (12, "pause", "one")];
     let receipts = play(&environment, &faults).await;
+
     let skipped: Vec<bool> =
         receipts.iter().map(|receipt| receipt.reason.starts_with("skipped")).collect();
     assert_eq!(skipped, [false, true, true, false]);
@@ -59,6 +61,7 @@ async fn lasting_damage_stays_on_the_same_nodes() {
     environment.seen.lock().unwrap().damaged = vec![NodeId(3)];
     let faults = [1, 4, 7, 10, 13].map(|at| (at, "bit-flip", "one"));
     assert!(play(&environment, &faults).await.iter().all(|receipt| receipt.nodes == [NodeId(3)]));
+
     let receipts = play(&environment, &[(1, "truncate", "n1")]).await;
     assert_eq!(receipts[0].reason, "skipped: the system survives damage to no further node");
 }

@@ -74,11 +74,13 @@ async fn nothing_sent_after_apply_crosses_a_cut_link() {
         .filter(|(a, b)| a != b)
         .map(|(a, b)| link(a, b))
         .collect();
+
     let mut random = Random::new(11, 1);
     for (turn, shape) in PartitionShape::ALL.into_iter().cycle().take(18).enumerate() {
         let round = turn as u64 + 1;
         let chosen = [lab.nodes[random.below(5) as usize]];
         let cut: Vec<Link> = shape.links(&lab.nodes, &chosen, &mut random).into_iter().collect();
+
         lab.proxies.apply(NetworkPlan::hold(cut.clone(), Heal::Deliver)).await.unwrap();
         observed.round.store(round, SeqCst);
         soon("all links to speak", async {
@@ -87,6 +89,7 @@ async fn nothing_sent_after_apply_crosses_a_cut_link() {
             }
         })
         .await;
+
         {
             let received = observed.received.lock().unwrap();
             let leaks = |link: &Link| {
@@ -98,6 +101,7 @@ async fn nothing_sent_after_apply_crosses_a_cut_link() {
         }
         lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }
+
     observed.stop.store(true, SeqCst);
     for task in tasks {
         task.await.unwrap();

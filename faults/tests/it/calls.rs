@@ -51,6 +51,7 @@ fn layout(role: MethodRole) -> RaftLayout {
         sign(3, "type", SignValues::Named([(1, "CONFIGURATION".to_owned())].into())),
         sign(4, "membership", SignValues::Any),
     ];
+
     let append = AppendFields {
         term: term.clone(),
         leader_id: Some(vec![8]),
@@ -61,6 +62,7 @@ fn layout(role: MethodRole) -> RaftLayout {
         entry: Some(EntryFields { term, index: None, command: vec![vec![2]], signs }),
         answer,
     };
+
     let methods = ["unary", "stream", "count"].map(|name| (format!("/echo/{name}"), role)).into();
     RaftLayout { reading: RaftReading::default(), methods, vote, append }
 }
@@ -166,9 +168,11 @@ async fn only_calls_that_fail_are_recorded_for_any_system() {
 async fn votes_are_read_and_told_from_pre_votes_and_from_what_cannot_be_read() {
     let watched = Watched::start(Some(layout(VOTE))).await;
     let mut caller = watched.caller(LINK).await;
+    // A vote, a pre-vote, a message that is cut short, and one that is too large.
     for message in [MESSAGE, b"\x28\x01", b"\x08", &vec![0; 2 << 20]] {
         caller.unary(message).await.unwrap();
     }
+
     let events = watched.await_events(5).await;
     let [CallEvent::Request { call, .. }, CallEvent::Answer { answer, .. }, rest @ ..] =
         &events[..]
@@ -225,13 +229,16 @@ async fn after_the_moment_append_no_further_append_leaves_the_leader() {
     watched.stop_at(LINK.from, Moment::Append);
     let mut caller = watched.caller(LINK).await;
     let append = [MESSAGE, ENTRY].concat();
+    // The first message has no entry. The second has one, which is the moment.
     for message in [MESSAGE, &append] {
         soon("a call before the stop", caller.unary(message)).await.unwrap();
     }
+
     let mut held = watched.call(LINK, append).await;
     assert!(timeout(QUIET, &mut held).await.is_err());
     let sightings = watched.relays.watch(LINK.to, &WatchCommand::Report);
     assert_eq!(sightings.seen, [(Moment::Ack, 1)].into());
+
     watched.relays.release();
     assert!(soon("the held call", held).await.unwrap());
 }
@@ -288,6 +295,7 @@ async fn the_first_sign_of_new_voters_is_recorded_before_its_append() {
         for message in [founders_and_data, long, append_at(43, &[entry])] {
             caller.unary(&message).await.unwrap();
         }
+
         let expected =
             ["request 2", "answer 2", sign, "request 42", "answer 42", "request 43", "answer 43"];
         assert_eq!(outline(&watched.await_events(7).await), expected);

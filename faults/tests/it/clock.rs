@@ -104,6 +104,7 @@ fn every_function_tells_the_stepped_time_and_is_counted() {
         assert!(reader.ahead(ClockId::CLOCK_MONOTONIC).contains(&0));
         assert!((0..60 * SECOND).contains(&reader.ask("clock 2")), "processor time");
         assert_eq!([reader.ask("clock 10"), reader.ask("clock 99")], [-1, -1], "no such clocks");
+
         clock.set(Skew::default()).unwrap();
         assert!(reader.is_ahead_by(Skew::default()));
         let reading = clock.reading();
@@ -115,13 +116,16 @@ fn every_function_tells_the_stepped_time_and_is_counted() {
 fn children_and_new_programs_follow_and_other_processes_do_not() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     let (mut other, _) = Reader::start().unwrap();
+
     clock.set(DAY).unwrap();
     reader.ask("fork 0");
     assert!(reader.is_ahead_by(DAY), "a forked child inherits the skew");
+
     let first = reader.ask("exec 0");
     assert!(first > now(ClockId::CLOCK_REALTIME) + 86_000 * SECOND, "its first reading");
     assert!(reader.is_ahead_by(DAY));
     assert!(other.is_ahead_by(Skew::default()));
+
     reader.ask("fork 0");
     clock.set(Skew::default()).unwrap();
     assert!(reader.is_ahead_by(Skew::default()));
@@ -139,12 +143,14 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
         for id in [ClockId::CLOCK_REALTIME, ClockId::CLOCK_MONOTONIC, ClockId::CLOCK_BOOTTIME] {
             let (least, most) = reader.ahead(id).into_inner();
             let (least, most) = if rate_ppm > 0 { (least, most) } else { (-most, -least) };
+            // 40% of at least 200 ms is 80 ms. The offset cannot exceed 40% of the time that has passed.
             let allowed = i64::try_from(began.elapsed().as_nanos()).unwrap() * 2 / 5;
             assert!(
                 most >= 79_000_000 && least <= allowed,
                 "{id} at {rate_ppm}: {least} to {most}"
             );
         }
+
         clock.set(Skew::default()).unwrap();
         let after = clock.reading();
         assert_eq!(after.steady_off - before.steady_off, 2);
@@ -156,6 +162,7 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
             ahead.contains(&0) && ahead.end() - ahead.start() < 900_000
         });
     }
+
     assert_ne!(reader.ask("entry 0"), original);
     eventually(|| reader.ask("entry 0") == original);
 }
@@ -164,6 +171,7 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
 fn no_thread_sees_time_go_back_or_loses_a_signal_while_the_rate_changes() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     reader.ask("race 2");
+
     let end = Instant::now() + Duration::from_secs(1);
     let mut signals = 0;
     for rate_ppm in [-500_000, 500_000, 0].into_iter().cycle() {
@@ -177,6 +185,7 @@ fn no_thread_sees_time_go_back_or_loses_a_signal_while_the_rate_changes() {
             break;
         }
     }
+
     assert_eq!(reader.ask("back 0"), 0);
     eventually(|| reader.ask("signals 0") == signals);
     assert!(clock.reading().steady_off > 0);
@@ -192,6 +201,7 @@ fn no_wait_fails_or_ends_early_during_or_after_a_drift() {
         eventually(|| reader.ask("rounds 0") >= rounds + 3);
         assert_eq!(reader.ask("early 0"), 0, "a bit for each way to wait, at {rate_ppm}");
     }
+
     let pid = reader.pid();
     let is_free = |task: std::fs::DirEntry| {
         std::fs::read_to_string(task.path().join("status")).unwrap().contains("TracerPid:\t0")
@@ -211,6 +221,7 @@ fn a_drift_notes_the_timers_that_cannot_follow_it() {
         ("repeat 0", slow, true),
         ("ring 0", slow, true),
         ("timer 2", slow, false),
+        // A step does not change the rate.
         ("ring 0", DAY, false),
     ] {
         let Some((mut reader, clock)) = Reader::start() else { return };
@@ -228,6 +239,7 @@ fn a_drift_notes_the_timers_that_cannot_follow_it() {
 #[test]
 fn a_wait_for_a_time_of_day_follows_the_steps() {
     let Some((mut reader, clock)) = Reader::start() else { return };
+
     let await_end = |reader: &mut Reader| {
         eventually(|| {
             let late = reader.ask("woken 0");
@@ -235,11 +247,14 @@ fn a_wait_for_a_time_of_day_follows_the_steps() {
             late > 0
         });
     };
+
     for step_ms in [DAY.step_ms, -DAY.step_ms] {
         clock.set(Skew { step_ms, rate_ppm: 0 }).unwrap();
         reader.ask("until 100");
         await_end(&mut reader);
     }
+
+    // A wait of an hour ends when the clock jumps ahead by a day.
     reader.ask("until 3600000");
     clock.set(Skew::default()).unwrap();
     await_end(&mut reader);
@@ -264,11 +279,13 @@ fn a_paused_process_stays_paused_and_wakes_up_to_another_time() {
         let stat = std::fs::read_to_string(&path).unwrap();
         stat.contains(") T ") || stat.ends_with(&paused)
     };
+
     kill(reader.pid(), Signal::SIGSTOP).unwrap();
     eventually(is_stopped);
     reader.send("clock 0");
     clock.set(DAY).unwrap();
     eventually(is_stopped);
+
     kill(reader.pid(), Signal::SIGCONT).unwrap();
     let told: i64 = reader.answers.next().unwrap().unwrap().parse().unwrap();
     assert!(told > now(ClockId::CLOCK_REALTIME) + 86_000 * SECOND);

@@ -69,6 +69,7 @@ async fn other_protocols_pass_untouched_also_after_a_power_loss() {
     hosts.network.switch_power(LINK.from, PowerStep::Reset).unwrap();
     let listener = hosts.listen();
     hosts.begin(MessageRule { drop_request: 1.0, ..MessageRule::default() });
+
     for does_target_begin in [false, true] {
         let mut writer = soon("the reopened relay", async {
             loop {
@@ -83,13 +84,17 @@ async fn other_protocols_pass_untouched_also_after_a_power_loss() {
         if does_target_begin {
             std::mem::swap(&mut reader, &mut writer);
         }
+
         writer.write_u32(0x1603_0102).await.unwrap();
         assert_eq!(soon("the bytes", reader.read_u32()).await.unwrap(), 0x1603_0102);
+
+        // A reset is passed on, too.
         reader.set_zero_linger().unwrap();
         drop(reader);
         let end = soon("the reset", writer.read_u8()).await.unwrap_err();
         assert_eq!(end.kind(), io::ErrorKind::ConnectionReset);
     }
+
     assert!(hosts.relays.end(1).is_empty());
     let untouched = [(PORT, "TLS"), (PORT, "a protocol other than HTTP/2")];
     assert_eq!(hosts.relays.untouched(), BTreeSet::from(untouched));
@@ -112,6 +117,7 @@ async fn a_stream_has_no_holes_or_repeats_and_clients_on_the_same_port_are_spare
     let seen = || std::mem::take(&mut *echo.seen.lock().unwrap());
     let mut messages = Vec::from_iter((0..100).map(|number| Bytes::from(vec![number])));
     messages[90] = vec![0; 2 << 20].into();
+
     let mut peer = hosts.caller(LINK.from).await;
     let late = MessageRule { delay_ms: [1, 30], ..MessageRule::default() };
     hosts.begin(MessageRule { duplicate: 1.0, replay: true, ..late });

@@ -161,6 +161,7 @@ fn after_a_loss_there_is_what_was_synced_and_nothing_else() {
                 oracle.0.push(action);
             }
         }
+
         let names = oracle.names(oracle.0.len());
         let all = oracle.0.len();
         for (directory, names) in names.iter().enumerate() {
@@ -170,6 +171,7 @@ fn after_a_loss_there_is_what_was_synced_and_nothing_else() {
                 assert_eq!(tree.read(inode, 0, 1 << 20).unwrap(), oracle.bytes(*file, all));
             }
         }
+
         let left = oracle.left();
         assert_eq!(tree.durable(), left, "seed {seed}: {:#?}", oracle.0);
         let was = tree.lose(Torn::Nothing, &mut random);
@@ -178,6 +180,7 @@ fn after_a_loss_there_is_what_was_synced_and_nothing_else() {
         assert_eq!(tree.durable(), left, "seed {seed}");
         assert_eq!(tree.lose(Torn::Nothing, &mut random), Default::default(), "nothing twice");
     }
+
     assert!(lost > 1200, "{lost} of 1500 had something to lose");
 }
 
@@ -208,10 +211,13 @@ fn a_torn_write_is_cut_between_sectors_or_pages() {
                 // Each unit is entirely old or entirely new, even the unit that contains the end of the synced file.
                 assert!(old == 0 || old == unit.len(), "{torn:?}: {unit:?}");
             }
+
             let cut = bytes.iter().position(|byte| *byte < 2).unwrap_or(bytes.len());
             prefixes += u32::from(!bytes[cut..].contains(&2));
             sizes.insert(cut);
         }
+
+        // Only a subset may keep new data after a gap.
         let all = torn != Torn::Subset;
         assert_eq!(prefixes == 200, all, "{torn:?}: {prefixes}");
         assert!(sizes.len() >= 5, "{torn:?}: {sizes:?}");
@@ -227,9 +233,11 @@ fn after_a_failed_sync_the_new_bytes_are_in_memory_alone() {
     tree.sync_file(4).unwrap();
     assert_eq!(tree.read(4, 0, 30_000).unwrap(), [2; 30_000], "processes read what they wrote");
     let left = [vec![1; 20_000], vec![0; 10_000]].concat();
+
     let mut evicted = tree.clone();
     evicted.evict();
     assert_eq!(evicted.read(4, 0, 30_000).unwrap(), left);
+
     let lost = tree.lose(Torn::Subset, &mut Random::new(1, 1));
     assert_eq!((lost.bytes, lost.torn_bytes), (30_000, 0));
     assert_eq!(tree.read(4, 0, 30_000).unwrap(), left);
@@ -287,6 +295,7 @@ fn a_page_is_on_the_disk_if_the_first_sync_after_a_write_succeeded() {
         tree.resize(file, (PAGES * PAGE) as u64).unwrap();
         tree.sync_file(file).unwrap();
         tree.sync_directory(2).unwrap();
+
         let mut steps = Vec::new();
         for value in 1..=30 {
             let length = 1 + random.below(2 * PAGE as u64) as usize;
@@ -306,21 +315,25 @@ fn a_page_is_on_the_disk_if_the_first_sync_after_a_write_succeeded() {
             }
             .unwrap();
         }
+
         let page = |bytes: Vec<u8>, page: usize| bytes[page * PAGE..][..PAGE].to_vec();
         let all = written(&steps);
         assert_eq!(tree.read(file, 0, PAGES * PAGE).unwrap(), all, "seed {seed}: {steps:?}");
+
         // After this sync, the disk has all pages except for those that a failed sync has marked as clean.
         tree.sync_file(file).unwrap();
         steps.push(FileOperation::Sync { fails: false });
         let synced: Vec<u8> =
             (0..PAGES).flat_map(|n| page(written(&steps[..on_disk(&steps, n)]), n)).collect();
         stale += u32::from(synced != all);
+
         let mut evicted = tree.clone();
         evicted.evict();
         assert_eq!(evicted.read(file, 0, PAGES * PAGE).unwrap(), synced, "seed {seed}: {steps:?}");
         tree.lose(Torn::Nothing, &mut random);
         assert_eq!(tree.read(file, 0, PAGES * PAGE).unwrap(), synced, "seed {seed}: {steps:?}");
     }
+
     assert!(stale > 200, "{stale} of 400 kept something in memory alone");
 }
 
@@ -368,6 +381,8 @@ fn a_file_that_is_rewritten_in_place_may_be_left_empty() {
             tree.write(file, 0, b"newer").unwrap();
             tree.close(file);
         };
+
+        // The truncation, the new length and the data may each be the last to survive.
         assert_outcomes(promises, &["", "00000", "newer", "old"], rewrite);
         assert_outcomes(promises, &["newer"], |tree, file| {
             rewrite(tree, file);
@@ -383,6 +398,7 @@ fn the_length_of_a_file_may_stop_in_the_middle_of_a_write() {
     let file = write_new_file(&mut tree);
     tree.sync_all();
     tree.write(file, 5, &[1; 6000]).unwrap();
+
     let has_one_page_without_data = |seed| {
         let mut tree = tree.clone();
         tree.lose(Torn::Pages, &mut Random::new(seed, 1));
@@ -399,8 +415,11 @@ fn a_rename_may_survive_without_the_data_unless_that_was_synced_first() {
         replace(tree);
         tree.sync_directory(2).unwrap();
     };
+
+    // ext4 starts to write a file that replaces another one, so that file is never empty.
     assert_outcomes(Promises::Posix, &["", "00000", "newer"], unsynced);
     assert_outcomes(Promises::Ext4, &["00000", "newer"], unsynced);
+
     for promises in [Promises::Posix, Promises::Ext4] {
         assert_outcomes(promises, &["newer", "old"], |tree, _| {
             let new = write_new_file(tree);
@@ -454,6 +473,7 @@ fn no_power_loss_drops_or_doubles_a_file_that_was_moved() {
         let mut files = [(2, "a".to_owned()), (3, "b".to_owned())];
         let made = files.clone().map(|(at, name)| tree.create(at, &name, 0o644).unwrap());
         tree.sync_all();
+
         let mut directories = vec![2, 3];
         for step in 0..8 {
             let to = directories[random.below(directories.len() as u64) as usize];
@@ -466,6 +486,7 @@ fn no_power_loss_drops_or_doubles_a_file_that_was_moved() {
                 *file = (to, name);
             }
         }
+
         tree.lose(Torn::Subset, &mut random);
         let mut next = vec![ROOT];
         let mut found = Vec::new();
@@ -487,6 +508,7 @@ fn a_removed_file_takes_no_space_although_it_may_come_back() {
     tree.unlink(2, "b").unwrap();
     tree.sweep(|_| false);
     assert_eq!(tree.taken(), 0);
+
     let is_back = |seed| {
         let mut tree = tree.clone();
         tree.lose(Torn::Pages, &mut Random::new(seed, 1));
@@ -506,6 +528,7 @@ fn a_sync_keeps_every_earlier_name_where_that_is_promised() {
             let file = tree.create(inner, "file", 0o644).unwrap();
             let synced = if syncs_file { tree.sync_file(file) } else { tree.sync_directory(inner) };
             synced.unwrap();
+
             tree.lose(Torn::Nothing, &mut Random::new(1, 1));
             assert_eq!(tree.lookup(ROOT, "outer").is_ok(), kept);
             assert_eq!(tree.lookup(outer, "inner").is_ok_and(|found| found == inner), kept);
@@ -525,6 +548,7 @@ fn a_full_disk_takes_what_has_its_place() {
     assert_eq!(tree.write(file, 0, &[1; 8192]), Ok(()));
     tree.resize(file, 4096).unwrap();
     assert_eq!(tree.write(file, 4096, &[1; 10]), Ok(()), "what was given back can be taken");
+
     tree.fill(false);
     assert_eq!(tree.allocate(file, (4096, 8192), true), Ok(()));
     assert_eq!(tree.attributes(file).unwrap().size, 4106);
@@ -539,6 +563,7 @@ fn a_page_never_goes_back_to_before_the_sync_of_its_range() {
         let mut tree = tree(if seed % 2 == 0 { Promises::Posix } else { Promises::Ext4 });
         let file = tree.create(2, "a", 0o644).unwrap();
         tree.sync_all();
+
         let mut synced = [0; PAGES];
         let mut latest = [0; PAGES];
         for value in 1..20 {
@@ -550,6 +575,7 @@ fn a_page_never_goes_back_to_before_the_sync_of_its_range() {
                 synced[page] = value;
             }
         }
+
         let torn = if seed % 3 == 0 { Torn::Nothing } else { Torn::Subset };
         lost += tree.lose(torn, &mut random).bytes;
         for page in 0..PAGES {
@@ -558,6 +584,7 @@ fn a_page_never_goes_back_to_before_the_sync_of_its_range() {
             assert!((synced[page]..=most).contains(&left), "seed {seed}, page {page}");
         }
     }
+
     assert!(lost > 2000, "{lost}");
 }
 
@@ -568,6 +595,7 @@ fn a_sweep_frees_what_has_no_name_and_changes_no_outcome() {
         let mut swept = tree(if seed % 2 == 0 { Promises::Posix } else { Promises::Ext4 });
         let mut unswept = swept.clone();
         let named = |tree: &Tree| [2, 3].map(|at| tree.entries(at).unwrap()).concat();
+
         for _ in 0..100 {
             let action = draw(&mut random);
             if act(&mut swept, action).is_ok() {
@@ -578,6 +606,7 @@ fn a_sweep_frees_what_has_no_name_and_changes_no_outcome() {
                 named(&swept).into_iter().map(|(_, file)| swept.attributes(file).unwrap().taken);
             assert_eq!(swept.taken(), spaces.sum::<u64>(), "seed {seed}");
         }
+
         assert!(swept.durable() == unswept.durable(), "seed {seed}");
         swept.sync_all();
         swept.sweep(|_| false);

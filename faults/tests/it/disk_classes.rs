@@ -155,6 +155,7 @@ fn what_somebody_wrote_wrongly_is_refused() {
         let entry = Entry { how, ..entry(class, target) };
         registry::by_name(class).unwrap().check(&entry, 5, &budget).unwrap_err()
     };
+
     let torn = json!({ "slow_ms": 100, "torn": "nothing" });
     assert_eq!(
         refused("power-loss", Target::All, torn.clone()),

@@ -51,6 +51,7 @@ assert libc.setxattr(b'.', b'system.posix_acl_default', rights, len(rights), 0) 
 assert libc.renameat2(-100, b'log', -100, b'other', 4) == -1
 assert libc.mkdir(b'\xff', 0o755) == -1
 ";
+
     with_mounts(|| {
         use Limitation::{AccessList, Encoding, Fallocate, Ioctl, NoSpace, Whiteout};
         for (calls, expected) in [
@@ -121,9 +122,11 @@ pages = mmap.mmap(file, 0)
 pages[-1] = 1
 pages.flush()
 ";
+
     with_mounts(|| {
         let Some(mut mounted) = run_node(DIRECT) else { return };
         assert_eq!(limitations(&mut mounted), [Limitation::UnalignedWrite]);
+
         mounted.tell(DiskCommand::Fill).unwrap();
         assert!(python(&mounted, MAPPED).status().unwrap().success());
         assert!(limitations(&mut mounted).contains(&Limitation::MappedOverflow));
@@ -156,6 +159,7 @@ fn a_sparse_file_of_a_terabyte_is_read_back_and_copied() {
         let calls = "os.ftruncate(file, 1 << 40); os.pwrite(file, b'far', 1 << 39); os.fsync(file)";
         let Some(mut mounted) = run_node(calls) else { return };
         let digest = mounted.tell(LOSE).unwrap().digest;
+
         let image = Image::of(&mounted.path("")).unwrap();
         let copy = tempfile::tempdir().unwrap();
         assert_eq!(digest, Some(image.digest()));

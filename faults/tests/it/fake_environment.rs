@@ -140,8 +140,10 @@ impl FakeEnvironment {
             sleep(Duration::from_millis(10) + delay).await;
             self.log(format!("{verb} {node}"));
             self.refuses(verb)?;
+
             let mut seen = self.seen.lock().unwrap();
             let seen = &mut *seen;
+            // The call keeps failing for the first node that gets it.
             if let Some((stuck, first)) = &mut seen.stuck
                 && *stuck == verb
                 && *first.get_or_insert(node) == node
@@ -151,6 +153,7 @@ impl FakeEnvironment {
             if verb == "kill" && seen.refuses_second_kill && seen.down.contains(&node) {
                 return Err(EnvironmentError(format!("{node} has no process")));
             }
+
             let pid = seen.pids.get_mut(&node).unwrap();
             if verb == "restart" && seen.down.contains(&node) {
                 *pid += 1;
@@ -198,6 +201,7 @@ impl Network for FakeEnvironment {
                 plan.rules.keys().map(|link| format!("{}>{}", link.from.0, link.to.0)).collect();
             self.log(format!("hold [{}]", held.join(" ")));
             self.refuses("apply")?;
+
             let mut seen = self.seen.lock().unwrap();
             // Pretend that something tried to cross every link that was held.
             let tried: Vec<Link> = seen.plan.rules.keys().copied().collect();
@@ -217,6 +221,7 @@ impl Network for FakeEnvironment {
                     .iter()
                     .for_each(|node| seen.clients.entry(*node).or_default().inward.dialled += 1);
             }
+
             seen.plan = plan;
             Ok(AppliedPlan {
                 epoch: 1,
@@ -483,11 +488,13 @@ impl Disks for FakeEnvironment {
         Box::pin(async move {
             self.log(format!("tell {node} {order:?}"));
             self.refuses("tell")?;
+
             let mut seen = self.seen.lock().unwrap();
             let increment = u64::from(!seen.idle_disks);
             let dead = seen.down.contains(&node);
             let figures = seen.figures.entry(node).or_default();
             let before = *figures;
+
             match order {
                 DiskCommand::FailSync
                 | DiskCommand::FailEverySync
@@ -506,6 +513,8 @@ impl Disks for FakeEnvironment {
                 DiskCommand::Evict => assert!(dead, "{node} still runs"),
                 DiskCommand::Look | DiskCommand::Heal | DiskCommand::Keep => {}
             }
+
+            // A command that begins a fault reports the counters from before its effect.
             let is_later = matches!(order, DiskCommand::Heal | DiskCommand::Look);
             let figures = if is_later { *figures } else { before };
             Ok(DiskReply { figures, ..DiskReply::default() })

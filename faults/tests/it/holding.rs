@@ -71,6 +71,7 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
     let back = tokio::spawn(write_pattern(write_at_target, Random::new(1, 2), turns));
     let at_target = tokio::spawn(read_pattern(read_at_target));
     let at_dialler = tokio::spawn(read_pattern(read_at_dialler));
+
     let mut random = Random::new(1, 3);
     let mut held_bytes = 0;
     for cycle in 0..1000 {
@@ -89,6 +90,7 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
             };
             soon("held bytes", held).await;
         }
+
         let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         for link in links {
             let before = before.counters[&link];
@@ -98,6 +100,7 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
             held_bytes += after.read_bytes - before.read_bytes;
         }
     }
+
     drop(turn);
     assert!(held_bytes > 0, "no cycle held anything");
     assert_eq!(forth.await.unwrap(), at_target.await.unwrap());
@@ -111,6 +114,7 @@ async fn fin_and_rst_wait_behind_the_bytes() {
     let lab = ProxyFixture::new(2).await;
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
+
         hold(&lab, BOTH, Heal::Deliver).await;
         dialler.write_all(b"held").await.unwrap();
         if ends_by_reset {
@@ -121,6 +125,7 @@ async fn fin_and_rst_wait_behind_the_bytes() {
             drop(dialler);
         }
         is_silent(&mut target).await;
+
         release(&lab).await;
         let mut got = [0; 4];
         soon("bytes", target.read_exact(&mut got)).await.unwrap();
@@ -140,6 +145,7 @@ async fn an_end_with_nothing_before_it_waits_too() {
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
         crosses(&mut dialler, &mut target, b"before").await;
+
         hold(&lab, [link(1, 2)], Heal::Deliver).await;
         let before = lab.counters(1, 2).ends;
         if ends_by_reset {
@@ -149,6 +155,7 @@ async fn an_end_with_nothing_before_it_waits_too() {
         }
         is_silent(&mut target).await;
         assert_eq!(lab.counters(1, 2).ends, before);
+
         release(&lab).await;
         if ends_by_reset {
             is_reset(&mut target).await;
@@ -203,8 +210,10 @@ async fn a_new_connection_hangs_until_the_heal() {
     dialler.write_all(b"hello").await.unwrap();
     until("the connection to hang", || lab.counters(1, 2).hung > 0).await;
     assert!(!lab.is_reached(2).await, "the target was dialled across the cut");
+
     let counters = lab.counters(1, 2);
     assert_eq!((counters.dialled, counters.hung, counters.opened), (1, 1, 0));
+
     release(&lab).await;
     let mut target = lab.accept(2).await;
     let mut got = [0; 5];
@@ -235,11 +244,13 @@ async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
     for stream in [&mut dialler, &mut target, &mut hung] {
         is_silent(stream).await;
     }
+
     release(&lab).await;
     for stream in [&mut dialler, &mut target, &mut hung] {
         is_reset(stream).await;
     }
     assert_eq!(lab.counters(1, 2).reset, 2);
+
     lab.emptied().await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     crosses(&mut dialler, &mut target, b"fresh").await;
@@ -286,17 +297,21 @@ async fn one_client_is_cut_off_by_its_connection() {
     let mut target = lab.accept(1).await;
     let mut other = lab.dial_as_client(1).await;
     let mut target_of_other: TcpStream = lab.accept(1).await;
+
     let source = client.local_addr().unwrap();
     let connections = lab.proxies.client_connections();
     let this = connections.iter().find(|connection| connection.source == source).unwrap();
     assert_eq!((connections.len(), this.node), (2, node(1)));
+
     let rule = ClientRule { inward: LinkRule::hold(Heal::Deliver), outward: LinkRule::default() };
     let plan = NetworkPlan { connections: [(this.id, rule)].into(), ..NetworkPlan::default() };
     lab.proxies.apply(plan).await.unwrap();
+
     client.write_all(b"held").await.unwrap();
     is_silent(&mut target).await;
     crosses(&mut target, &mut client, b"answers pass").await;
     crosses(&mut other, &mut target_of_other, b"so do others").await;
+
     release(&lab).await;
     soon("bytes", target.read_exact(&mut [0; 4])).await.unwrap();
     assert_eq!(lab.proxies.client_counters(node(1)).unwrap().inward.held_bytes, 4);

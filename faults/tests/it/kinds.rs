@@ -28,6 +28,7 @@ async fn play(environment: &FakeEnvironment, mut entry: Value, seed: u64) -> Rec
 #[tokio::test(start_paused = true)]
 async fn a_target_is_chosen_among_its_kind() {
     for (target, kind, among, count) in [
+        // Each row has the target, the kind, the nodes that may be hit, and how many of them are.
         ("minority", Some("store"), 4..=6, 1),
         ("leader", Some("store"), 5..=5, 1),
         ("leader", None, 1..=3, 1),
@@ -47,6 +48,7 @@ async fn a_target_is_chosen_among_its_kind() {
 
 #[tokio::test(start_paused = true)]
 async fn only_isolation_cuts_the_links_to_other_kinds() {
+    // The first two shapes cut the links to all five other nodes. The others stay among the three stores.
     for (shape, links) in [("isolate", 10), ("one-way-in", 5), ("halves", 4), ("no-majority", 6)] {
         let how = json!({ "among": "store" });
         let entry = json!({ "fault": "partition", "target": "leader", "shape": shape, "how": how });
@@ -59,6 +61,8 @@ async fn only_isolation_cuts_the_links_to_other_kinds() {
 async fn a_dead_node_uses_only_the_budget_of_its_own_kind() {
     let environment = cluster();
     environment.seen.lock().unwrap().down.insert(NodeId(4));
+
+    // A store is down already, so no further store may be lost.
     for (kind, count) in [("server", 1), ("store", 0)] {
         let entry = json!({ "fault": "pause", "target": "one", "how": { "among": kind } });
         assert_eq!(play(&environment, entry, 1).await.nodes.len(), count, "{kind}");

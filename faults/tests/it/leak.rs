@@ -23,15 +23,18 @@ async fn ten_thousand_connections_leave_nothing() {
     if !is_alone() {
         return;
     }
+
     let lab = ProxyFixture::new(2).await;
     // Run a warm-up round before counting, because some descriptors stay open after their first use. The round uses
     // both directions, and closes and reopens a port.
     round(&lab, 0).await;
     lab.emptied().await;
     let before = descriptors();
+
     for number in 0..200 {
         round(&lab, number).await;
     }
+
     lab.emptied().await;
     // The ports close the connections that filled their queues a moment after the heal.
     until("the descriptors to be closed", || descriptors() <= before).await;
@@ -96,6 +99,7 @@ async fn no_descriptor_is_left_behind() {
     if !is_alone() {
         return;
     }
+
     let nodes = [NodeId(1), NodeId(2)];
     let proxies = Proxies::start(&nodes).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -106,6 +110,7 @@ async fn no_descriptor_is_left_behind() {
     let address = proxies.peer_address(nodes[0], nodes[1]).unwrap();
     proxies.apply(NetworkPlan::default()).await.unwrap();
     let base = descriptors();
+
     let mut random = Random::new(9, 9);
     for round in 0..ROUNDS {
         let heal = if random.chance(50) { Heal::Deliver } else { Heal::Cut };
@@ -120,6 +125,7 @@ async fn no_descriptor_is_left_behind() {
         }
         proxies.apply(NetworkPlan::default()).await.unwrap();
     }
+
     let counters = || proxies.counters(link(1, 2)).unwrap();
     until("every visit", || counters().dialled >= ROUNDS * EACH).await;
     until("all to be closed", || (proxies.connections(), descriptors()) == (0, base)).await;

@@ -47,9 +47,11 @@ async fn calls_without_a_fault_arrive_as_they_were_made() {
         assert_eq!(answer.metadata().get("tag").unwrap(), "t1", "headers come and go");
         assert!(answer.into_inner() == message, "{size} bytes");
     }
+
     let status = soon("an error", caller.unary(b"fail")).await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Aborted, "as asked"));
     assert_eq!(status.details(), b"fail", "of the trailers nothing is lost");
+
     let (sender, mut answers) = soon("a stream", caller.stream()).await;
     for message in [vec![7], vec![8; 200_000], vec![], b"fail".to_vec()] {
         sender.send(Bytes::from(message.clone())).await.unwrap();
@@ -59,6 +61,7 @@ async fn calls_without_a_fault_arrive_as_they_were_made() {
             Err(status) => assert_eq!(status.code(), Code::DataLoss),
         }
     }
+
     let messages = numbered(200);
     assert_eq!(soon("a count", caller.count(messages.clone())).await.unwrap(), 200);
     assert!(stand.seen().ends_with(&messages), "in order");
@@ -85,6 +88,7 @@ async fn a_lost_request_is_not_executed_and_a_lost_reply_is() {
     simulate_time!();
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
+
     begin(&stand, MessageRule { drop_request: 0.5, ..NOTHING });
     let mut answered = Vec::new();
     for message in numbered(20) {
@@ -92,9 +96,11 @@ async fn a_lost_request_is_not_executed_and_a_lost_reply_is() {
             answered.push(answer.unwrap().into_inner());
         }
     }
+
     let counts = end(&stand);
     assert_eq!(stand.seen(), answered, "what was executed is what was answered");
     assert_eq!(counts.dropped_requests, 20 - answered.len() as u64);
+    // About half of the 20 requests are lost.
     assert!((3..18).contains(&answered.len()), "{answered:?}");
 
     stand.echo.seen.lock().unwrap().clear();
@@ -116,11 +122,13 @@ async fn a_duplicated_call_is_executed_twice_and_answered_once() {
     for message in numbered(5) {
         assert_eq!(soon("an answer", caller.unary(&message)).await.unwrap().into_inner(), message);
     }
+
     until("all to arrive", || stand.seen().len() == 10).await;
     let mut seen = stand.seen();
     seen.sort();
     assert_eq!(seen, numbered(5).iter().flat_map(|m| [m.clone(), m.clone()]).collect::<Vec<_>>());
     assert_eq!(end(&stand).duplicated, 5);
+
     // In a stream, the duplicate is one more message.
     begin(&stand, MessageRule { duplicate: 1.0, ..NOTHING });
     assert_eq!(soon("a count", caller.count(numbered(30))).await.unwrap(), 60);
@@ -134,13 +142,16 @@ async fn delays_reorder_what_is_sent_and_lose_nothing() {
     begin(&stand, MessageRule { delay_ms: [0, 60], ..NOTHING });
     assert_eq!(soon("a count", caller.count(numbered(100))).await.unwrap(), 100);
     let counts = end(&stand);
+
     let mut seen = stand.seen();
+    // Count the messages that arrived after a higher one.
     let mut overtaken = 0;
     let mut highest = None;
     for message in &seen {
         overtaken += u64::from(highest.as_ref().is_some_and(|highest| message < highest));
         highest = highest.max(Some(message.clone()));
     }
+
     assert!(overtaken > 30, "{seen:?}");
     assert_eq!(counts.reordered, overtaken, "the receiver saw what was counted");
     seen.sort();
@@ -200,11 +211,13 @@ async fn old_messages_are_sent_again_into_streams_and_as_calls() {
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
     soon("an answer", caller.unary(b"call before the rule")).await.unwrap();
+
     begin(&stand, MessageRule { replay: true, ..NOTHING });
     soon("an answer", caller.unary(b"old call")).await.unwrap();
     until("replays", || stand.seen().len() > 6).await;
     assert!(stand.seen()[1..].iter().all(|call| call == "old call"), "{:?}", stand.seen());
     assert!(end(&stand).replayed > 0);
+
     tokio::time::sleep(QUIET).await;
     begin(&stand, MessageRule { replay: true, ..NOTHING });
     tokio::time::sleep(QUIET * 2).await;
@@ -217,6 +230,7 @@ async fn old_messages_are_sent_again_into_streams_and_as_calls() {
         sender.send(Bytes::from_static(message)).await.unwrap();
         soon("an answer", answers.message()).await.unwrap();
     }
+
     begin(&stand, MessageRule { replay: true, ..NOTHING });
     let again = soon("a replay in the same stream", answers.message()).await.unwrap();
     assert!(again.is_some_and(|again| again == "one" || again == "two"));
@@ -299,6 +313,7 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
     let fault = registry::by_name("message").unwrap();
     let budget = Budget::majority(5);
     let mut entries = 0;
+
     for seed in 0..50 {
         let drawn =
             schedule(&Settings::new(&["message"], 5, Duration::from_secs(60), seed)).unwrap();
@@ -308,7 +323,9 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
         }
     }
     assert!(entries > 200, "{entries}");
+
     for wrong in [
+        // No options, a misspelt one, a share that is too high, and a rule that does nothing.
         serde_json::Value::Null,
         serde_json::json!({"dorp": 0.1}),
         serde_json::json!({"drop_request": 0.9}),
@@ -316,6 +333,7 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
     ] {
         assert!(fault.check(&written(&wrong), 5, &budget).is_err(), "{wrong}");
     }
+
     assert!(fault.left_out_of_all().is_some());
 }
 
@@ -327,16 +345,19 @@ async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_ca
     let back = listen().await.unwrap();
     let server = back.local_addr().unwrap();
     let stand = RelayedEcho::in_front_of(front.local_addr().unwrap(), back);
+
     // Aborting this task closes the relay's connection, as the death of the target would.
     let cable = tokio::spawn(async move {
         let (mut from, _) = front.accept().await.unwrap();
         let mut to = tokio::net::TcpStream::connect(server).await.unwrap();
         drop(tokio::io::copy_bidirectional(&mut from, &mut to).await);
     });
+
     let (sender, mut answers) = stand.caller().await.stream().await;
     sender.send(Bytes::from_static(b"one")).await.unwrap();
     soon("an answer", answers.message()).await.unwrap();
     tokio::time::sleep(QUIET).await;
+
     cable.abort();
     tokio::time::sleep(QUIET).await;
     // The relay flushes for a moment of real time. Draining the connection would take a second.

@@ -33,6 +33,7 @@ async fn kill_at(
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_hits_the_first_node_of_its_target_that_logs_the_line() {
+    // Each line has its time in milliseconds, its node and its text.
     let lines = [(50, 2, "saved 1"), (200, 2, "other"), (300, 1, "saved 2"), (400, 3, "saved 3")];
     for (target, node, time_ms) in [("one", 1, 300), ("follower", 3, 400)] {
         let receipt = kill_at(&cluster(lines), target, &["log sav*d"], false).await.unwrap();
@@ -149,6 +150,7 @@ async fn explore_without(
     replayed: Vec<Schedule>,
 ) -> (FakeEnvironment, Vec<Receipt>) {
     let seed = replayed.len() as u64;
+
     let mut environment = cluster([]);
     environment.switched_off = sources;
     // The other lines are rare beside this one.
@@ -156,6 +158,7 @@ async fn explore_without(
     environment.moments.as_ref().unwrap().lock().unwrap().catalog = catalog;
     environment.seen.lock().unwrap().recovery = Duration::from_millis(300);
     environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
+
     let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
     let mut settings = Settings::new(&classes, 3, Duration::from_secs(900), seed);
     settings.budget.crash = crash;
@@ -166,6 +169,7 @@ async fn explore_without(
     playback.explores = true;
     playback.election = options.election;
     let rounds = Round::draw(&settings, &options).unwrap();
+
     let played = tokio::select! {
         biased;
         () = log_rare_states(&environment) => unreachable!(),
@@ -209,11 +213,13 @@ async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
         receipts.split(|receipt| !is_named(receipt)).filter(|all| matches!(all.len(), 3 | 5)),
     );
     assert!([3, 5].iter().all(|kills| swaps.iter().any(|swap| swap.len() == *kills)));
+
     for swap in swaps {
         let [outdated, .., leader, witness] = swap else { unreachable!() };
         let transfer = receipts.iter().filter(is_transfer).rfind(|receipt| receipt.id < leader.id);
         assert_eq!(leader.nodes[0], transfer.map_or(NodeId(1), |receipt| receipt.nodes[0]));
         assert!(swap.iter().all(|receipt| receipt.effective), "{swap:?}");
+        // The outdated node, the witness and the leader go down in this order, and then return in it.
         let down = [outdated, witness, leader].map(|receipt| Some(receipt.injected));
         let up = [outdated, witness, leader].map(|receipt| receipt.healed);
         assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
@@ -225,6 +231,7 @@ async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
     let (first, receipts) = explore(3, Vec::new()).await;
     let recorded = first.moments.as_ref().unwrap().lock().unwrap().strikes.clone();
     let (second, again) = explore(3, recorded).await;
+
     let by_clock = |receipts: &[Receipt]| {
         let faults = receipts.iter().filter(|receipt| receipt.strike().is_none()).take(200);
         Vec::from_iter(
@@ -232,6 +239,7 @@ async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
         )
     };
     assert_eq!(by_clock(&receipts), by_clock(&again));
+
     for (environment, receipts) in [(first, receipts), (second, again)] {
         let loads = environment.seen.into_inner().unwrap().loads;
         assert_eq!(loads.last().unwrap().1, LoadChange::default());

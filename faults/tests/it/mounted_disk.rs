@@ -114,19 +114,23 @@ fn a_mounted_disk_loses_what_was_not_synced_and_a_process_reads_the_rest() {
                 file.sync_all().unwrap();
             }
         }
+
         sync(&root);
         fs::rename(mounted.path("one"), mounted.path("renamed")).unwrap();
         File::create(mounted.path("never-named")).unwrap().sync_all().unwrap();
         OpenOptions::new().write(true).open(mounted.path("two")).unwrap().set_len(7).unwrap();
+
         // Before the power loss, processes see the unsynced changes too.
         assert_eq!(fs::read(mounted.path("two")).unwrap(), [1; 7]);
         let open = File::open(mounted.path("two")).unwrap();
         let early = mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 });
         assert_eq!(early.unwrap_err(), "1 of its files are still open");
         drop(open);
+
         let answer = mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 }).unwrap();
         let image = Image::of(&root).unwrap();
         assert_eq!(answer.digest, Some(image.digest()));
+
         let mut left = Image::default();
         let mut content = vec![1; 10_000];
         left.file("two".to_owned(), content.clone());
@@ -152,10 +156,13 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
         sync(mounted.place.path());
         file.write_all(b"before").unwrap();
         file.sync_data().unwrap();
+
         mounted.tell(DiskCommand::FailSync).unwrap();
+        // A sync without new data does not fail.
         file.sync_data().unwrap();
         file.write_all(b" lost").unwrap();
         assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(Errno::EIO as i32));
+        // The retry succeeds, but the data is only in memory.
         file.sync_data().unwrap();
         assert_eq!(fs::read(mounted.path("a")).unwrap(), b"before lost");
         mounted.tell(DiskCommand::Evict).unwrap();
@@ -173,6 +180,7 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
         let begin = Instant::now();
         file.sync_data().unwrap();
         assert!(begin.elapsed() >= Duration::from_millis(150));
+
         mounted.tell(DiskCommand::Hang).unwrap();
         let hung = std::thread::spawn(move || {
             file.write_all_at(b"late", 0).unwrap();
@@ -181,9 +189,11 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
         while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
             std::thread::yield_now();
         }
+
         let healed = Instant::now();
         let answer = mounted.tell(DiskCommand::Heal).unwrap();
         assert!(hung.join().unwrap() >= healed, "it ended before the disk did");
+
         let figures = answer.figures;
         assert_eq!((figures.failed_syncs, figures.slow_syncs, figures.held), (1, 1, 1));
         assert_eq!((figures.refused, figures.overflowed), (1, 0));
@@ -203,6 +213,7 @@ fn a_process_on_a_hung_disk_can_be_killed() {
         while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
             std::thread::yield_now();
         }
+
         assert!(child.try_wait().unwrap().is_none(), "it waits");
         kill(&mut child);
         mounted.tell(DiskCommand::Heal).unwrap();
@@ -216,11 +227,13 @@ fn a_broken_disk_fails_every_sync_of_new_data_until_it_is_healed() {
         let mut mounted = Mounted::new();
         let mut file = File::create(mounted.path("a")).unwrap();
         sync(mounted.place.path());
+
         mounted.tell(DiskCommand::FailEverySync).unwrap();
         for _ in 0..3 {
             file.write_all(b"new").unwrap();
             assert!(file.sync_data().is_err() && file.sync_data().is_ok());
         }
+
         mounted.tell(DiskCommand::Heal).unwrap();
         file.write_all(b"new").unwrap();
         file.sync_data().unwrap();
@@ -248,6 +261,7 @@ fn a_disk_stops_at_its_crash_point() {
     with_mounts(|| {
         let mut mounted = Mounted::new();
         let file = File::create(mounted.path("a")).unwrap();
+
         let syncs = mounted.tell(DiskCommand::HangAfterRename { syncs: 2 }).unwrap().figures.syncs;
         let (from, to) = (mounted.path("a"), mounted.path("b"));
         let writer = std::thread::spawn(move || {
@@ -297,6 +311,7 @@ os.link('copied', 'linked')
 os.symlink('copied', 'symbolic')
 os.fsync(os.open('.', os.O_RDONLY))
 ";
+
     with_mounts(|| {
         let mut mounted = Mounted::new();
         assert!(python(&mounted, PROGRAM).status().unwrap().success());
@@ -354,6 +369,7 @@ own, other = os.stat('own'), os.stat('a')
 assert (own.st_uid, own.st_gid, own.st_mode, own.st_mtime_ns) == (78, 56, 0o100600, 2_000_000_003)
 assert (other.st_uid, other.st_gid) == (12, 34)
 ";
+
     with_mounts(|| assert!(python(&Mounted::new(), PROGRAM).status().unwrap().success()));
 }
 
@@ -413,9 +429,11 @@ fn a_listener_carries_out_and_holds_sync_and_syncfs() {
             return writeln!(std::io::stderr(), "skipped: this kernel has no seccomp listeners")
                 .unwrap();
         };
+
         let (sender, inbox) = UnixDatagram::pair().unwrap();
         listener::send_descriptor(sender.as_raw_fd(), &[], listener.as_fd()).unwrap();
         let mut mounted = Mounted::with(Promises::Posix, |mount, _| mount.with_listeners(inbox));
+
         let in_child = "os.setuid(78); assert os.system('sync --file-system .') == 0";
         let is_unrestricted = "assert 'NoNewPrivs:\\t0' in open('/proc/self/status').read()";
         for (content, call) in [("one", SYNCFS), ("two", in_child)] {
@@ -445,6 +463,7 @@ fn a_tripwire_keeps_what_syncfs_covered_and_loses_the_rest() {
             assert!(write_and_call(&mounted, content, SYNCFS).status().unwrap().success());
             assert_eq!(lose_and_read(&mut mounted), [content; 2]);
         }
+
         // Any `sync` on the machine keeps the file, so there are several attempts.
         let is_lost = |attempt: u32| {
             fs::write(mounted.path("written"), attempt.to_string()).unwrap();
@@ -460,6 +479,7 @@ fn ext4_writes_the_data_of_an_append_before_its_length_while_a_sync_waits() {
     with_mounts(|| {
         let mut mounted = Mounted::with(Promises::Ext4, |mount, _| mount);
         File::create(mounted.path("log")).unwrap().sync_all().unwrap();
+
         for seed in 0..25 {
             let before = mounted.tell(DiskCommand::Slow { ms: 60_000 }).unwrap().figures.slow_syncs;
             let mut dd = Command::new("dd");
@@ -474,6 +494,7 @@ fn ext4_writes_the_data_of_an_append_before_its_length_while_a_sync_waits() {
             child.wait().unwrap();
             mounted.tell(DiskCommand::Lose { torn: Torn::Subset, seed }).unwrap();
         }
+
         let log = fs::read(mounted.path("log")).unwrap();
         assert!(!log.is_empty() && !log.contains(&0));
     });
@@ -487,6 +508,7 @@ fn ext4_finishes_a_replacement_by_itself_within_its_commit_interval() {
             fs::write(mounted.path(name), name).unwrap();
         }
         fs::rename(mounted.path("new"), mounted.path("written")).unwrap();
+        // Together, the two waits outlast the commit interval.
         for _ in 0..2 {
             std::thread::sleep(Duration::from_millis(2600));
             mounted.tell(DiskCommand::Look).unwrap();
@@ -538,6 +560,7 @@ fn a_disk_stops_exactly_at_a_moment() {
 #[test]
 fn a_write_is_torn_where_its_file_system_can_tear_it() {
     with_mounts(|| {
+        // POSIX allows a tear after the first sector. ext4 tears an append only between pages.
         for (promises, length) in [(Promises::Posix, 512), (Promises::Ext4, 4096)] {
             let mut mounted = Mounted::with(promises, |mount, _| mount);
             let script = ": >log; sync .; exec dd if=/dev/zero of=log bs=100 count=50 status=none";

@@ -49,12 +49,14 @@ async fn a_quiet_period_heals_faults_and_leaves_out_those_that_become_due() {
     let stage = FakeEnvironment::new(3);
     let kill = |id, time| entry(id, "kill", at(time), 900, Target::One);
     let schedule = schedule_of([kill(1, 0), kill(2, 1000), kill(3, 2000)]);
+
     let (played, ()) = tokio::join!(play(&stage, &schedule), async {
         for (pause, is_quiet) in [(300, true), (1500, false)] {
             sleep(ms(pause)).await;
             stage.seen.lock().unwrap().quiet.send_replace(is_quiet);
         }
     });
+
     let healed =
         played.receipts.iter().map(|receipt| (receipt.id, receipt.healed.unwrap().0 / 100_000_000));
     assert_eq!(Vec::from_iter(healed), [(1, 3), (3, 29)]);
@@ -70,10 +72,12 @@ async fn a_schedule_is_played_as_written() {
         entry(2, "pause", change, 300, Target::Leader),
         entry(3, "kill", at(4000), 500, Target::One),
     ]);
+
     let (played, ()) = tokio::join!(play(&stage, &schedule), async {
         sleep(ms(1200)).await;
         stage.lead(3);
     });
+
     let golden = "0 n2 leads
   500 start partition 1
   500 hold [1>2 2>1 2>3 3>2]
@@ -92,12 +96,14 @@ async fn a_schedule_is_played_as_written() {
     assert_eq!(stage.log_text().trim_start(), golden);
     assert_eq!(played.unhealed, []);
     assert!(played.receipts.iter().all(|receipt| receipt.effective), "{played:?}");
+
     let seen: Vec<Option<u64>> = played
         .receipts
         .iter()
         .map(|receipt| receipt.event_seen.map(|seen| seen.0 / 1_000_000))
         .collect();
     assert_eq!(seen, [None, Some(1202), None], "only one waited for an event, and it came");
+
     let seen = stage.seen.lock().unwrap();
     let cut = json!([["n1", "n2"], ["n2", "n1"], ["n2", "n3"], ["n3", "n2"]]);
     let start = json!({
@@ -170,6 +176,7 @@ async fn the_nodes_of_an_earlier_fault_are_hit_again() {
                 Entry { same_as: Some(1), ..entry(2, between, at(500), 2000, Target::Follower) },
                 Entry { same_as: Some(1), ..later },
             ]);
+
             let played = play(&stage, &schedule).await;
             let [first, second, third] =
                 [0, 1, 2].map(|place: usize| &played.receipts[place].nodes);
@@ -188,6 +195,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
         entry(3, "pause", at(19_000), 900, Target::One),
     ]);
     let budget = Budget::majority(5);
+    // The disks are busy from the start, from 4 s on, or never within the schedule.
     for idle in [0, 4000, 60_000] {
         let stage = FakeEnvironment::new(5);
         stage.seen.lock().unwrap().idle_disks = true;
@@ -196,6 +204,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
                 sleep(ms(idle)).await;
                 stage.seen.lock().unwrap().idle_disks = false;
             });
+
         let slow = played.receipts.iter().filter(|receipt| receipt.fault == "disk-slow");
         let slow: Vec<_> = slow.collect();
         let (last, others) = slow.split_last().unwrap();
@@ -205,6 +214,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
         let lasted = |receipt: &Receipt| receipt.healed.unwrap().0 - receipt.in_effect.unwrap().0;
         assert!(slow.windows(2).all(|pair| lasted(pair[1]) >= lasted(pair[0])), "{slow:?}");
         assert!(last.healed.unwrap().0 < 20_000_000_000, "{slow:?}");
+
         let ids: Vec<u64> = played.receipts.iter().map(|receipt| receipt.id).collect();
         assert!(ids.is_sorted_by(|id, next| id < next), "{ids:?}");
         assert!(stage.seen.lock().unwrap().most_down <= 2);
@@ -226,12 +236,14 @@ async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
     // With three nodes, these faults leave no room for another one.
     entries.extend((3..12).map(|id| entry(id, "pause", at(id * 1000 - 1000), 900, Target::One)));
     entries.push(entry(12, "kill", at(11_000), 900, Target::One));
+
     let stage = FakeEnvironment::new(3);
     stage.lead(3);
     stage.seen.lock().unwrap().idle_disks = true;
     let schedule = schedule_of(entries);
     let budget = Budget::majority(3);
     let played = Nemesis::play_repeating(&schedule, &budget, &stage, pending()).await;
+
     let of =
         |class: &'static str| played.receipts.iter().filter(move |receipt| receipt.fault == class);
     let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
@@ -239,6 +251,7 @@ async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
     assert_eq!(of("disk-slow").nth(1).unwrap().target, Target::Leader);
     assert_eq!(of("disk-slow").count(), 5, "only four attempts replace other faults");
     assert_eq!(of("kill").count(), 1, "an untested class does not give way");
+
     let mut receipts = played.receipts.clone();
     receipts.sort_by_key(|receipt| receipt.injected);
     let follows = |pair: &[Receipt]| pair[0].healed.unwrap() <= pair[1].injected;
@@ -290,6 +303,7 @@ async fn a_dropped_nemesis_releases_what_it_can() {
     let stage = FakeEnvironment::new(5);
     let dropped = timeout(ms(1000), play(&stage, &one_of_each())).await;
     assert!(dropped.is_err());
+
     let seen = stage.seen.lock().unwrap();
     assert!(seen.plan.rules.is_empty(), "links are held");
     let killed = &seen.receipts.iter().find(|receipt| receipt.fault == "kill").unwrap().nodes;
@@ -306,6 +320,7 @@ async fn a_heal_that_fails_is_tried_again() {
         stage.fail("restart", failures);
         let schedule = schedule_of([entry(1, "kill", at(100), 500, Target::One)]);
         let played = play(&stage, &schedule).await;
+
         assert_eq!(played.unhealed.is_empty(), healed, "{played:?}");
         assert_eq!(played.receipts[0].healed.is_some(), healed);
         assert_eq!(played.receipts[0].effective, healed);
@@ -321,6 +336,7 @@ async fn one_node_that_cannot_be_healed_does_not_keep_the_others_down() {
         stage.fail_first_of(verb);
         let schedule = schedule_of([entry(1, fault, at(100), 500, Target::Minority)]);
         let played = play(&stage, &schedule).await;
+
         let nodes = &played.receipts[0].nodes;
         assert_eq!(nodes.len(), 2);
         assert_eq!(played.unhealed.len(), 1, "{fault}");
@@ -357,6 +373,7 @@ async fn a_panic_of_the_recorder_does_not_keep_a_fault_in_effect() {
         ]);
         play(&playing, &schedule).await
     });
+
     assert!(played.await.is_err_and(|error| error.is_panic()));
     assert!(stage.seen.lock().unwrap().down.is_empty(), "paused still");
 }
@@ -368,6 +385,7 @@ async fn what_failed_half_way_is_healed_and_counts_for_nothing() {
         stage.fail(verb, 1);
         let schedule = schedule_of([entry(1, fault, at(100), 500, Target::Minority)]);
         let played = play(&stage, &schedule).await;
+
         let receipt = &played.receipts[0];
         assert!(receipt.in_effect.is_none() && !receipt.effective, "{receipt:?}");
         assert!(receipt.reason.starts_with("could not be injected"), "{}", receipt.reason);
@@ -390,6 +408,7 @@ async fn every_drawn_schedule_can_be_played_within_its_budget() {
                 sleep(ms(4300)).await;
             }
         });
+
         let seen = stage.seen.lock().unwrap();
         assert_eq!(played.receipts.len(), schedule.entries.len());
         assert!(played.receipts.iter().all(|receipt| receipt.effective), "seed {seed}: {played:?}");

@@ -129,9 +129,11 @@ impl NamespaceFixture {
         if is_missing() {
             return None;
         }
+
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let namespaces = Namespaces::start(&nodes).unwrap();
         let proxies = Proxies::start_within(&namespaces, &[PORT]).unwrap();
+
         let mut programs = BTreeMap::new();
         for &node in &nodes {
             let mut command = again(&std::env::current_exe().unwrap(), "program");
@@ -149,6 +151,7 @@ impl NamespaceFixture {
             programs.insert(node.0, program);
             proxies.set_upstream(node, Some(Upstream { peer: place(node), client: place(node) }));
         }
+
         Some(Self { programs, proxies, namespaces })
     }
 
@@ -178,12 +181,15 @@ async fn a_cut_between_namespaces_stops_every_byte() {
         let heard = lab.call(dialler, target, 1, PATIENCE);
         assert_eq!(heard, answered(1, own(dialler)), "{dialler} calls {target}");
     }
+
     // Each link carried exactly one request and one answer, so no bytes bypassed the proxy or used
     // another link.
     let settled = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     for (from, to) in pairs {
+        // A request has 8 bytes, and its answer has 12.
         assert_eq!(settled[&link(from, to)].forwarded_bytes, 8 + 12, "{from} to {to}");
     }
+
     let cut = [link(1, 2), link(2, 1)];
     let before = lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
     let program = lab.programs.get_mut(&1).unwrap();
@@ -194,6 +200,7 @@ async fn a_cut_between_namespaces_stops_every_byte() {
     for (dialler, target) in [(1, 3), (3, 2)] {
         assert_eq!(lab.call(dialler, target, 1, PATIENCE), answered(1, own(dialler)));
     }
+
     until("the held bytes", || lab.counters(1, 2).held_bytes >= 8).await;
     until("the held calls", || lab.counters(1, 2).hung >= 2 && lab.counters(2, 1).hung >= 2).await;
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
@@ -204,6 +211,7 @@ async fn a_cut_between_namespaces_stops_every_byte() {
         assert_eq!(passed.hung, 2, "it was tried");
     }
     assert!(passed(link(1, 2)).read_bytes >= 8, "{:?}", passed(link(1, 2)));
+
     assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
     assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)));
 }
@@ -222,6 +230,7 @@ async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
         assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)), "not called so");
         lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }
+
     // Change the plan many times, which needs more sockets than the holder creates in one batch.
     for round in 1..20 {
         for accept in
@@ -232,6 +241,7 @@ async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
             }
         }
     }
+
     assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
     // The proxy checks that the port is closed at the start and at the end of each of the twenty refusals.
     assert_eq!(lab.counters(1, 2).closed, 40);
@@ -259,6 +269,7 @@ async fn a_client_reaches_a_node_in_a_namespace_and_is_no_node() {
     soon("an answer", stream.read_exact(&mut answer)).await.unwrap();
     assert_eq!((&answer[..4], &answer[4..]), (&[127, 0, 0, 1][..], &REQUEST[..]));
     assert_eq!(lab.proxies.client_counters(node(2)).unwrap().inward.forwarded_bytes, 8);
+
     lab.proxies.set_upstream(node(2), None);
     // The reset may arrive before the connect call has returned.
     let calling = async { TcpStream::connect(at).await?.read(&mut answer).await };
@@ -281,6 +292,7 @@ fn somebody_who_is_not_root_has_namespaces_too() {
     if !nix::unistd::geteuid().is_root() {
         return writeln!(output, "skipped [root]: the test changes to another user").unwrap();
     }
+
     let folder = tempfile::tempdir().unwrap();
     let open = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(folder.path(), open).unwrap();
@@ -288,10 +300,12 @@ fn somebody_who_is_not_root_has_namespaces_too() {
     // A file that is open for writing cannot be executed, and the child of another test could inherit it from this process.
     let copied = Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&executable).status();
     assert!(copied.unwrap().success());
+
     let mut command = again(&executable, "a_cut_between_namespaces_stops_every_byte");
     command.current_dir("/").uid(NOBODY).gid(NOBODY).stderr(Stdio::piped());
     let run = command.output().unwrap();
     let [said, why] = [run.stdout, run.stderr].map(|text| String::from_utf8(text).unwrap());
+
     if let Some((_, why)) = why.split_once("skipped: ") {
         assert!(!is_allowed(Some(NOBODY)), "{why}");
         return writeln!(output, "skipped: {why}").unwrap();
@@ -304,12 +318,14 @@ fn nothing_is_left_of_a_harness_that_is_killed() {
     if is_missing() {
         return;
     }
+
     let mut command = again(&std::env::current_exe().unwrap(), "harness");
     command.env(NODE, "harness");
     let mut harness = Program::start(command);
     let rooms: BTreeSet<String> = harness.hear().split(' ').map(str::to_owned).collect();
     assert_eq!(rooms.len(), 3);
     assert!(users_of(&rooms) >= 3, "a holder, and the descriptors of two namespaces");
+
     harness.child.kill().unwrap();
     harness.child.wait().unwrap();
     let deadline = Instant::now() + PATIENCE;
@@ -324,6 +340,7 @@ fn where_the_kernel_forbids_it_the_reason_is_told() {
     if is_missing() {
         return;
     }
+
     // In its own user namespace, a process can set its limit of network namespaces to 0.
     let mut command = again(&std::env::current_exe().unwrap(), "forbidden");
     command.env(NODE, "forbidden");
@@ -334,6 +351,7 @@ fn where_the_kernel_forbids_it_the_reason_is_told() {
         let file = open(file, OFlag::O_WRONLY, nix::sys::stat::Mode::empty())?;
         nix::unistd::write(file, text.as_bytes()).map(drop)
     };
+
     let prepare = move || {
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWUSER)?;
         set("/proc/self/setgroups", "deny")?;
@@ -345,6 +363,7 @@ fn where_the_kernel_forbids_it_the_reason_is_told() {
     };
     // SAFETY: only system calls between fork and exec, because the strings are already allocated.
     unsafe { command.pre_exec(prepare) };
+
     let why = Program::start(command).hear();
     let begin = "entering a network namespace is not possible here (ENOSPC";
     assert!(why.starts_with(begin) && why.contains("; run as root, or allow"), "{why}");
@@ -414,6 +433,7 @@ fn program() {
             }
         });
         println!("{MARK}listening");
+
         let mut orders = tokio::io::BufReader::new(tokio::io::stdin()).lines();
         let mut kept: BTreeMap<String, Vec<TcpStream>> = BTreeMap::new();
         while let Ok(Some(order)) = orders.next_line().await {
@@ -424,6 +444,7 @@ fn program() {
                 "again" => kept.remove(&target).unwrap_or_default().into_iter().map(Some).collect(),
                 _ => (0..words[2].parse().unwrap()).map(|_| None).collect(),
             };
+
             let calls = streams.into_iter().map(|stream| {
                 tokio::spawn(call(stream, target.clone(), Duration::from_millis(wait)))
             });
@@ -433,6 +454,7 @@ fn program() {
                 *heard.entry(what).or_default() += 1;
                 kept.entry(target.clone()).or_default().extend(stream);
             }
+
             let says = heard.iter().map(|(what, count)| match what.split_once(' ') {
                 Some((what, more)) => format!("{what} {count} {more}"),
                 None => format!("{what} {count}"),
@@ -472,6 +494,7 @@ async fn call(
         let [a, b, c, d, ..] = answer;
         Ok::<_, std::io::Error>((format!("answered as {}", Ipv4Addr::new(a, b, c, d)), stream))
     };
+
     match tokio::time::timeout(wait, calling).await {
         Ok(Ok((what, stream))) => (what, Some(stream)),
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => ("refused".into(), None),

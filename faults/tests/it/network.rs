@@ -70,6 +70,7 @@ async fn a_flap_is_held_and_released_over_and_over() {
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { dialler, mut target } = wires.lab.pair(2, 1).await;
     let flap = || ("flap", Some(Heal::Deliver), json!({"held_ms": 40, "free_ms": 20}));
+
     let start = std::time::Instant::now();
     let mut sent = 0;
     let counters = || wires.lab.counters(2, 1);
@@ -78,12 +79,14 @@ async fn a_flap_is_held_and_released_over_and_over() {
         counters().flaps >= 3 && counters().held_bytes > 0
     });
     let receipt = during(&wires, flap(), tried).await;
+
     assert!(receipt.effective, "{receipt:?}");
     let flaps = receipt.evidence["wires"][0]["counters"]["flaps"].as_u64().unwrap();
     let periods = start.elapsed().as_millis() as u64 / 60 + 1;
     assert!((2..=periods).contains(&flaps), "{flaps} holds in {periods} periods");
     let mut got = vec![0; sent];
     soon("every beat", target.read_exact(&mut got)).await.unwrap();
+
     let before = counters().flaps;
     let idle = during(&wires, flap(), prolong(|| counters().flaps >= before + 3)).await;
     assert_eq!((idle.effective, &*idle.reason), (false, "nothing tried to cross a held link"));
@@ -113,6 +116,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
         let how = |established: &str| {
             ("unreachable", None, json!({"accept": accept, "established": established}))
         };
+
         let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
         crosses(&mut dialler, &mut target, b"known to the proxies").await;
         let kept = during(&wires, how("keep"), async {
@@ -123,6 +127,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
         let nobody = "no connection attempt was observed";
         assert_eq!((kept.effective, &*kept.reason), (false, nobody), "{accept}");
         assert_eq!(kept.evidence["cause"], "no-traffic");
+
         let call = async {
             is_reset(&mut dialler).await;
             let port = wires.lab.proxies.peer_address(NodeId(2), NodeId(1)).unwrap();
@@ -165,10 +170,12 @@ async fn one_client_is_cut_off_and_others_are_not() {
     let cut = || ("client-cut", Some(Heal::Deliver), json!({"whom": "one", "held": "answers"}));
     let none = during(&wires, cut(), async {}).await;
     assert!(none.reason.contains("no client is connected to n1"), "{none:?}");
+
     let mut ends = Vec::new();
     for _ in 0..3 {
         ends.push((wires.lab.dial_as_client(1).await, wires.lab.accept(1).await));
     }
+
     let mut answered = 0;
     let meanwhile = async {
         sleep(ms(100)).await;
@@ -184,6 +191,7 @@ async fn one_client_is_cut_off_and_others_are_not() {
         sleep(ms(20)).await;
         count();
     };
+
     let receipt = during(&wires, cut(), meanwhile).await;
     assert!(receipt.effective, "{receipt:?}");
     assert_eq!(answered, 2, "one of three waits");

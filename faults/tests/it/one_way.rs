@@ -17,6 +17,7 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
         crosses(one, two, b"before").await;
         crosses(two, one, b"before").await;
     }
+
     let before =
         lab.proxies.apply(NetworkPlan::hold([link(1, 2)], Heal::Deliver)).await.unwrap().counters;
     for (one, two) in &mut connections {
@@ -24,17 +25,20 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
         is_silent(two).await;
         crosses(two, one, b"open").await;
     }
+
     // A new connection from n2 reaches n1. Node n1 receives its bytes but cannot answer.
     let ConnectionEnds { dialler: mut two, target: mut one } = lab.pair(2, 1).await;
     crosses(&mut two, &mut one, b"open").await;
     one.write_all(b"held").await.unwrap();
     until("the bytes to be held", || lab.counters(1, 2).waiting_bytes >= 3 * 4).await;
     is_silent(&mut two).await;
+
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let forwarded =
         |from, to| after[&link(from, to)].forwarded_bytes - before[&link(from, to)].forwarded_bytes;
     assert_eq!((forwarded(1, 2), forwarded(2, 1)), (0, 3 * 4));
     assert_eq!(after[&link(1, 2)].waiting_bytes, 3 * 4);
+
     for (_, two) in &mut connections {
         let mut got = [0; 4];
         soon("bytes", two.read_exact(&mut got)).await.unwrap();

@@ -56,11 +56,13 @@ async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
     for _ in 0..4 {
         tasks.extend(keep_busy(lab.pair(2, 3).await, &stop));
     }
+
     // Two connections, one dialled by each node. Both carry bytes of the link n1 → n2.
     let ConnectionEnds { mut dialler, target } = lab.pair(1, 2).await;
     let (at_target, first) = receive(target);
     let ConnectionEnds { dialler: far, target: mut near } = lab.pair(2, 1).await;
     let (at_far, second) = receive(far);
+
     let cut: [Link; 1] = [link(1, 2)];
     for call in 1..=CALLS {
         lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
@@ -73,6 +75,7 @@ async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
         }
         let seen = [&at_target, &at_far].map(|highest| highest.load(SeqCst));
         assert!(seen.iter().all(|&seen| seen < call), "call {call}: {seen:?} arrived");
+
         lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         soon("what was held", async {
             while at_target.load(SeqCst) < call || at_far.load(SeqCst) < call {
@@ -81,6 +84,7 @@ async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
         })
         .await;
     }
+
     stop.store(true, SeqCst);
     drop((dialler, near));
     for task in tasks.into_iter().chain([first, second]) {

@@ -82,8 +82,11 @@ async fn only_evidence_is_an_effect_and_the_heal_always_runs() {
 #[tokio::test(start_paused = true)]
 async fn a_member_keeps_its_data_unless_it_was_removed() {
     for (failures, wanted) in [
+        // The removal works at once.
         (0, "remove, kill, renew, add, restart, join, caught_up"),
+        // The removal works only when it is repeated.
         (1, "remove, remove, kill, renew, add, restart, join, caught_up"),
+        // The node was never removed, so it restarts with its data.
         (2, "remove, remove, restart, caught_up"),
     ] {
         let environment = cluster();
@@ -100,13 +103,18 @@ async fn a_wiped_node_counts_as_lost_until_it_has_caught_up() {
     environment.seen.lock().unwrap().catching_up = Duration::from_secs(9);
     let faults = [
         (0, "pause", "n1"),
+        // Skipped: n1 is paused.
         (100, "wipe", "n2"),
         (1000, "wipe", "n2"),
+        // This and the next are skipped: n2 is still catching up.
         (2000, "kill", "n1"),
         (8000, "wipe", "n3"),
+        // This class loses no node.
         (9000, "compact", "n3"),
+        // n2 has caught up.
         (12000, "kill", "n1"),
     ];
+
     let effects =
         Vec::from_iter(play(&environment, &faults).await.iter().map(|receipt| receipt.effective));
     assert_eq!(effects, [true, false, true, false, false, true, true]);
@@ -143,9 +151,11 @@ async fn a_repeating_fault_heals_between_its_turns_and_outlives_a_failed_one() {
     let schedule = Schedule { entries: vec![serde_json::from_value(entry).unwrap()] };
     let environment = cluster();
     environment.fail("evidence", 1);
+
     let played = classes(false).scope(Nemesis::play(&schedule, &environment, pending())).await;
     assert_eq!(calls(&environment), ["inject, evidence, heal"; 3].join(", "));
     assert!(played.receipts[0].effective, "{}", played.receipts[0].reason);
+
     let check = |loses_node| {
         let class = OwnClass::new("compact", None, loses_node, None, None);
         faults::Fault::check(class, &schedule.entries[0], 3, &Budget::majority(3)).is_ok()

@@ -35,6 +35,7 @@ async fn latency_is_never_less_than_asked_and_is_counted() {
     slow(&lab, LinkRule::delayed(ms(20))).await;
     let late = lateness(&mut pair, 21).await;
     assert!(late[0] >= ms(20), "{late:?}");
+
     let counters = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let LinkCounters { slowed, prompt, .. } = counters[&link(1, 2)];
     assert_eq!((slowed, prompt), (21, 0));
@@ -74,6 +75,7 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
     let mut pairs = [lab.pair(1, 2).await, lab.pair(1, 2).await];
     let pace = Pace { bytes_per_second: 400_000, ..Pace::default() };
     slow(&lab, LinkRule { pace, ..LinkRule::default() }).await;
+
     let begin = Instant::now();
     let bytes = vec![3; 100_000];
     let [first, second] = &mut pairs;
@@ -86,6 +88,7 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
     soon("200,000 bytes", async { tokio::join!(transfer(first), transfer(second)) }).await;
     // Every piece has a transmission delay, even the first, so the total is half a second.
     assert!(begin.elapsed() >= ms(490), "{:?}", begin.elapsed());
+
     // Without the heal, these bytes would take longer than any test waits.
     slow(&lab, LinkRule { pace: Pace { bytes_per_second: 200, ..pace }, ..LinkRule::default() })
         .await;

@@ -18,6 +18,7 @@ async fn digest(
     let seen = environment.seen.get_mut().unwrap();
     seen.recovery = Duration::from_millis(200);
     seen.lines = (0..300).map(|tick| (tick * 100, 1, "tick")).collect();
+
     let classes = ["kill", "pause", "power-loss", "snapshot", "partition"];
     let classes = if nodes == 1 { &classes[..3] } else { &classes };
     let mut settings = Settings::new(classes, nodes.into(), Duration::from_secs(30), 5);
@@ -26,11 +27,13 @@ async fn digest(
     playback.is_scaled = election_ms.is_none();
     playback.strikes_moments = true;
     edit(&mut settings, &mut playback);
+
     let mut options = RoundOptions::default();
     options.election = playback.election;
     let rounds = Round::draw(&settings, &options).unwrap();
     let takeover = |_| ready(Some(Duration::from_millis(400)));
     Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, pending()).await;
+
     let add = |digest: u32, byte| digest.wrapping_mul(31).wrapping_add(u32::from(byte));
     environment.log_text().bytes().fold(0, add)
 }

@@ -274,11 +274,13 @@ async fn a_loop_kills_again_what_has_just_been_started() {
     let how = json!({"kind": "loop", "times": 4});
     let receipt = play(&served, entry("crash", Target::Leader, 1200, how)).await;
     assert!(!receipt.effective, "each served before it was killed: {receipt:?}");
+
     let hands =
         FakeProcesses { recovery: Duration::from_millis(30), ..FakeProcesses::new(3, true) };
     let how = json!({"kind": "loop", "times": 4});
     let receipt = play(&hands, entry("crash", Target::Leader, 1200, how)).await;
     assert!(receipt.effective, "{receipt:?}");
+
     let seen = hands.stage.seen.lock().unwrap();
     let kills = seen.log.iter().filter(|line| line.contains("kill n2")).count();
     assert_eq!(kills, 4);
@@ -357,9 +359,13 @@ async fn a_strobe_goes_to_and_fro() {
 #[tokio::test(start_paused = true)]
 async fn a_clock_stays_within_the_claimed_bound() {
     for (how, expected) in [
+        // A step is cut to the claimed 50 ms.
         (json!({"step_ms": -5000}), "-50 ms +0 ppm"),
+        // A smaller step stays.
         (json!({"step_ms": 20}), "+20 ms +0 ppm"),
+        // A drift is limited, too.
         (json!({"rate_ppm": 40000}), "+0 ms +25000 ppm"),
+        // A step and a drift share the bound.
         (json!({"step_ms": 5000, "rate_ppm": -40000}), "+25 ms -12500 ppm"),
     ] {
         let max_clock_skew = Some(Duration::from_millis(50));
@@ -385,6 +391,7 @@ fn what_is_asked_beyond_the_claims_is_refused() {
     let least = Budget { drift_ppm: 200, wall_steps: false, crash: 2, ..Budget::majority(5) };
     let most = Budget::majority(5);
     let together = json!({"kind": "together"});
+    // The last column is a part of the error, and is empty if the entry is accepted.
     for (fault, target, how, budget, said) in [
         ("clock", Target::One, json!({"step_ms": 5}), most, ""),
         ("clock", Target::One, json!({"rate_ppm": -50_000}), most, ""),
@@ -427,6 +434,7 @@ fn what_is_drawn_is_within_the_claims() {
             settings.budget.drift_ppm = if seed % 2 == 0 { 50_000 } else { 100 };
             settings.budget.wall_steps = seed % 3 > 0;
             let drawn = schedule(&settings).unwrap();
+
             for entry in &drawn.entries {
                 let fault = registry::by_name(&entry.fault).unwrap();
                 assert_eq!(fault.check(entry, nodes, &settings.budget), Ok(()), "{entry:?}");
@@ -446,6 +454,7 @@ fn what_is_drawn_is_within_the_claims() {
             }
         }
     }
+
     for kind in ["together", "rolling", "loop", "run_percent", "step_ms", "strobe_ms", "rate_ppm"] {
         assert!(kinds.get(kind).is_some_and(|count| *count > 20), "{kind}: {kinds:?}");
     }

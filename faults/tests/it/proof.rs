@@ -84,12 +84,14 @@ async fn a_partition_that_was_tried_is_effective() {
     simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, target: _kept } = wires.lab.pair(1, 2).await;
+
     let write = async {
         for _ in 0..60 {
             dialler.write_all(b"beat").await.unwrap();
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
+
     let (receipt, ()) = tokio::join!(isolate(&wires), write);
     assert!(receipt.effective, "{receipt:?}");
     assert_eq!(receipt.reason, "nothing crossed 4 held links; 1 of them were tried");
@@ -117,6 +119,7 @@ async fn a_partition_that_nobody_tried_does_not_count() {
     // Traffic on another link does not count as an attempt to cross a held link.
     let ConnectionEnds { mut dialler, target: _kept } = wires.lab.pair(2, 3).await;
     dialler.write_all(b"beat").await.unwrap();
+
     let receipt = isolate(&wires).await;
     assert!(!receipt.effective);
     assert_eq!(receipt.reason, "nothing tried to cross a held link");

@@ -63,9 +63,11 @@ fn draw(random: &mut Random, value: u8) -> FileOperation {
     let file = pick(&FILES);
     let other = pick(&FILES);
     let directory = pick(&DIRECTORIES);
+
     let longest = if random.chance(30) { 6000 } else { 300 };
     let place = random.below(9000);
     let length = 1 + random.below(longest) as usize;
+
     let write = |truncates, offset| FileOperation::Write { file, truncates, offset, length, value };
     let steps = [
         (14, write(false, None)),
@@ -247,6 +249,7 @@ fn play(root: &Path, seed: u64) -> (Vec<FileOperation>, [Tree; 2]) {
     for tree in &mut trees {
         tree.make_directory(ROOT, "d", 0o755).unwrap();
     }
+
     let first = |file, length| FileOperation::Write {
         file,
         truncates: false,
@@ -257,6 +260,7 @@ fn play(root: &Path, seed: u64) -> (Vec<FileOperation>, [Tree; 2]) {
     let mut steps = vec![first(FILES[0], 5000), first(FILES[1], 100), FileOperation::Syncfs];
     let mut random = Random::new(seed, 1);
     steps.extend((1..=4 + random.below(11) as u8).map(|value| draw(&mut random, value)));
+
     steps.retain(|&step| {
         let is_done = play_on_ext4(root, step).is_ok();
         for tree in &mut trees {
@@ -303,12 +307,14 @@ fn both_models_can_leave_whatever_real_ext4_leaves() {
         let mut between = 0;
         let mut most = 0;
         let mut missing = Vec::new();
+
         for seed in 0..sequences {
             let root = disk.mount_point.join("root");
             let (steps, trees) = play(&root, seed);
             disk.cut_power();
             let real = Image::of(&root).unwrap();
             between += u64::from(real != trees[0].durable() && real != trees[0].live());
+
             for (tree, name) in trees.iter().zip(["ext4", "posix"]) {
                 match attempts_until(tree, &real) {
                     Some(attempts) => most = most.max(attempts),
@@ -319,6 +325,7 @@ fn both_models_can_leave_whatever_real_ext4_leaves() {
             fs::remove_dir_all(root).unwrap();
             assert!(missing.len() < 5, "{missing:#?}");
         }
+
         assert!(missing.is_empty(), "{missing:#?}");
         println!(
             "{between} of {sequences} outcomes were neither the synced nor the latest state; the rarest took {most} attempts"

@@ -143,6 +143,7 @@ async fn play_paced(
     let environment = FakeEnvironment::new(3);
     let failovers = AtomicU16::new(0);
     environment.seen.lock().unwrap().recovery = Duration::from_millis(500);
+
     let await_takeover = |node: NodeId| -> BoxFuture<'_, Option<Duration>> {
         let failovers = &failovers;
         let leader = 1 + (2 + failovers.load(Relaxed) * 2) % 3;
@@ -158,6 +159,7 @@ async fn play_paced(
             }
         })
     };
+
     let rounds = Round::paced(&settings).unwrap();
     let end = sleep(settings.work);
     let played =
@@ -174,10 +176,12 @@ async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
     for (failover, least) in [(3, 4), (12, 3)] {
         let leadership = Leadership::MovesAfter(Duration::from_secs(failover));
         let (receipts, failovers) = play_paced(&["partition", "pause"], None, leadership).await;
+
         let first: Vec<String> = receipts[..3]
             .iter()
             .map(|receipt| format!("{} {:.1}", receipt.nodes[0], seconds(receipt)))
             .collect();
+        // The search tries n1 and n2 briefly, and keeps n3 away until it is replaced.
         assert_eq!(first, ["n1 0.2", "n2 0.2", &format!("n3 {}.5", failover + 2)]);
         assert!(failovers >= least, "{failovers} failovers of {failover} s");
         assert!(
@@ -201,6 +205,7 @@ async fn the_search_for_a_failover_ends_if_there_is_none() {
     let (receipts, _) = play_paced(&["partition"], None, Leadership::Fixed).await;
     assert_eq!(receipts.iter().filter(|receipt| seconds(receipt) > 10.0).count(), 1);
     assert!(receipts.len() > 10);
+
     let stated = Some(Duration::from_secs(4));
     let (receipts, _) = play_paced(&["partition"], stated, Leadership::Absent).await;
     let first: Vec<String> =
@@ -302,12 +307,14 @@ async fn every_named_class_has_its_turn_in_a_short_run_if_the_cluster_recovers()
         playback.is_scaled = is_scaled;
         playback.fits_classes = true;
         let rounds = Round::draw(&settings, &options).unwrap();
+
         let environment = FakeEnvironment::new(3);
         environment.seen.lock().unwrap().recovery = Duration::from_millis(recovery_ms);
         let takeover = |_| std::future::pending();
         let end = sleep(settings.work);
         let played =
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
+
         let seen =
             BTreeSet::from_iter(played.receipts.iter().map(|receipt| receipt.fault.as_str()));
         assert_eq!(seen.len(), count, "{seconds} s");
@@ -329,6 +336,7 @@ async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
     let settings = Settings::new(&[], 3, WORK, 1);
     let takeover = |_| std::future::pending();
     let end = sleep(WORK);
+
     let play = Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end);
     let (played, ()) = tokio::join!(play, async {
         sleep(Duration::from_millis(500)).await;
@@ -350,6 +358,7 @@ async fn an_exploring_run_measures_several_failovers_only_if_they_are_quick() {
             sleep(Duration::from_millis(failover_ms)).await;
             Some(Duration::from_millis(failover_ms))
         };
+
         let end = sleep(settings.work);
         let played =
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;

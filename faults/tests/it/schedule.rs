@@ -104,6 +104,7 @@ fn the_budget_is_kept_at_every_moment() {
                 .iter()
                 .filter(|entry| entry.trigger.earliest() <= at && at < entry.latest_end())
                 .collect();
+
             // The last moments of a partition do not count towards the budget.
             let counted = active.iter().filter(|entry| {
                 let edge = UNCOUNTED_END.min(entry.duration / 2);
@@ -112,6 +113,7 @@ fn the_budget_is_kept_at_every_moment() {
             let is_outage = |entry: &&Entry| load(entry, settings) == Load::Outage;
             let outage = active.iter().any(is_outage);
             assert!(!outage || active.len() == 1, "{settings:?}\n{active:#?}");
+
             // Nodes shared by several faults count only once.
             let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
             for entry in counted {
@@ -120,6 +122,7 @@ fn the_budget_is_kept_at_every_moment() {
             }
             let total: usize = groups.values().sum();
             assert!(total <= settings.budget.down, "{total} at {at:?}: {settings:?}\n{active:#?}");
+
             let alone = active.iter().map(|e| e.fault.as_str()).filter(|class| is_alone(class));
             let classes: BTreeSet<&str> = alone.clone().collect();
             assert_eq!(classes.len(), alone.count(), "{settings:?}\n{active:#?}");
@@ -144,6 +147,7 @@ fn entries_are_in_order_and_last_as_long_as_they_should() {
                 assert!(armed + after < latest);
             }
         }
+
         let starts = schedule.entries.iter().map(|entry| entry.trigger.earliest());
         assert!(starts.is_sorted());
     });
@@ -183,12 +187,14 @@ fn what_makes_no_sense_is_refused_by_its_class() {
     };
     let split =
         |side: &[&str]| entry("partition", Some(PartitionShape::Split), json!({ "side": side }));
+
     assert_eq!(check(&split(&["n1", "n4"])), Ok(()));
     assert_eq!(check(&split(&["n1", "n2", "n4"])), Ok(()), "the other side is the smaller one");
     assert!(check(&split(&["n6"])).unwrap_err().contains("no n6 among 5 nodes"));
     assert!(check(&split(&[])).unwrap_err().contains("names one `side`"));
     let all = split(&["n1", "n2", "n3", "n4", "n5"]);
     assert!(check(&all).unwrap_err().contains("1 to 2 nodes"));
+
     for (fault, how) in [
         ("partition", json!({"accept": "refuse"})),
         ("partition", json!({"hang": true})),
@@ -266,6 +272,7 @@ fn what_cannot_bite_is_refused() {
     let error = |classes: &[&str], nodes, work| {
         schedule(&Settings::new(classes, nodes, Duration::from_millis(work), 1)).unwrap_err()
     };
+
     assert_eq!(
         error(&["partition"], 1, 30_000).to_string(),
         "`partition` would have no effect: a cluster of one node has no link to cut"
@@ -273,6 +280,7 @@ fn what_cannot_bite_is_refused() {
     assert_eq!(error(&["partitoin"], 5, 30_000).to_string(), "unknown fault `partitoin`");
     assert!(matches!(error(&ALL, 5, 500), ScheduleError::TooShort { classes: 3, .. }));
     assert!(matches!(error(&ALL, 5, 0), ScheduleError::TooShort { .. }));
+
     let none =
         Settings { budget: Budget::default(), ..Settings::new(&["kill"], 5, seconds(30), 1) };
     assert!(matches!(schedule(&none).unwrap_err(), ScheduleError::CannotBite { .. }));

@@ -23,6 +23,7 @@ fn heard(count: u16, cut: &BTreeSet<Link>, node: NodeId) -> BTreeSet<NodeId> {
 
 #[test]
 fn golden_shapes() {
+    // Three nodes, of which n2 is chosen. `1>2` is the link from n1 to n2.
     let golden = [
         (PartitionShape::Isolate, "1>2 2>1 2>3 3>2"),
         (PartitionShape::Halves, "1>2 2>1 2>3 3>2"),
@@ -94,10 +95,12 @@ fn sides_have_the_sizes_that_names_promise() {
         };
         let half = usize::from(count) / 2;
         assert_eq!(heard_by_all(&halves), [half, usize::from(count) - half].into());
+
         let third = links(PartitionShape::MinorityThird, count, 1, seed);
         let side = heard(count, &third, NodeId(1)).len();
         assert!(side * 3 < usize::from(count) && (side + 1) * 3 >= usize::from(count));
     }
+
     let moved: BTreeSet<String> =
         (0..20).map(|seed| text(&links(PartitionShape::RandomHalves, 5, 1, seed))).collect();
     assert!(moved.len() > 5, "halves are drawn");

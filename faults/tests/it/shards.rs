@@ -87,7 +87,9 @@ async fn a_handover_lasts_until_the_map_has_changed_and_avoids_its_target() {
         let new = receipt
             .reason
             .strip_prefix(&format!("{keys} went from group 1 on n1 n2 n3 to group 2 on "));
+        // The new group has three nodes, such as `n1 n3 n4`.
         assert!(new.is_some_and(|nodes| nodes.len() == 8 && !nodes.contains("n2")), "{receipt:?}");
+
         let count = |when: &str| receipt.evidence[when]["shards"].as_array().unwrap().len();
         assert_eq!((count("before"), count("after")), (1, shards));
         assert_eq!(receipt.evidence["keys"], 7);
@@ -110,6 +112,7 @@ async fn a_partial_partition_cuts_only_the_links_to_the_named_peers() {
         let outward = cut.iter().filter(|link| link.from == NodeId(1)).map(|link| link.to.0);
         assert_eq!((&Vec::from_iter(outward)[..], cut.len()), (peers, 2 * peers.len()));
     }
+
     let of_map_leader = play("partition", "n5", json!({"from": "map"}), 0).await;
     assert_eq!(of_map_leader.receipts[0].cut.len(), 2);
 }

@@ -101,10 +101,12 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
         lab.proxies.peer_address(node(1), node(3)),
         lab.proxies.peer_address(node(2), node(3))
     );
+
     let (mut one, mut from_one) = lab.pair(1, 3).await;
     let (mut two, mut from_two) = lab.pair(2, 3).await;
     crosses(&mut one, &mut from_one, b"one").await;
     crosses(&mut two, &mut from_two, b"two").await;
+
     let cut = NetworkPlan::hold([link(1, 3)], Heal::Deliver);
     let before = lab.proxies.apply(cut).await.unwrap().counters;
     tokio::io::AsyncWriteExt::write_all(&mut one, b"held").await.unwrap();
@@ -116,10 +118,12 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
     is_silent(&mut from_one).await;
     crosses(&mut from_one, &mut one, b"the way back is open").await;
     assert!(!lab.is_reached(3).await, "a call over a link that is cut");
+
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let passed = |from| after[&link(from, 3)].since(&before[&link(from, 3)]);
     assert_eq!((passed(1).forwarded_bytes, passed(1).hung), (0, 1), "{:?}", passed(1));
     assert_eq!(passed(2).forwarded_bytes, 19, "{:?}", passed(2));
+
     let mut got = [0; 4];
     soon("what was held", tokio::io::AsyncReadExt::read_exact(&mut from_one, &mut got))
         .await
@@ -140,20 +144,24 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
     let mut slow = lab.call(2).await;
     tokio::io::AsyncWriteExt::write_all(&mut slow, b"slow").await.unwrap();
     assert!(!lab.is_reached(2).await);
+
     let (mut quick, mut reached) = lab.pair(1, 2).await;
     crosses(&mut quick, &mut reached, b"quick").await;
     assert_eq!(lab.counters(1, 2).read_bytes, 5);
+
     lab.book.tell(&slow, Some(1));
     let (mut reached, _) = soon("accept", lab.listener(2).accept()).await.unwrap();
     let mut got = [0; 4];
     soon("bytes", tokio::io::AsyncReadExt::read_exact(&mut reached, &mut got)).await.unwrap();
     assert_eq!(&got, b"slow");
+
     // One connection comes from a node unknown to this proxy, and the other from no node at all.
     for whose in [Some(3), None] {
         let mut stranger = lab.call(2).await;
         lab.book.tell(&stranger, whose);
         is_reset(&mut stranger).await;
     }
+
     assert_eq!((lab.proxies.unknown_callers(), lab.counters(1, 2).dialled), (2, 2));
 }
 
@@ -161,12 +169,14 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
 async fn a_node_that_calls_itself_is_never_cut_off() {
     let lab = ProxyFixture::new(2).await;
     let (mut itself, mut reached) = lab.pair(1, 1).await;
+
     let all = NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Cut);
     lab.proxies.apply(all).await.unwrap();
     crosses(&mut itself, &mut reached, b"me").await;
     crosses(&mut reached, &mut itself, b"you").await;
     let (mut again, mut reached) = lab.pair(1, 1).await;
     crosses(&mut again, &mut reached, b"still me").await;
+
     lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     crosses(&mut again, &mut reached, b"not reset").await;
     assert_eq!(lab.proxies.counters(link(1, 1)), None, "it is no link");
@@ -181,6 +191,7 @@ async fn each_caller_is_treated_as_the_plan_says() {
         rules: [(link(1, 3), LinkRule::accepting(accept))].into(),
         ..NetworkPlan::default()
     };
+
     for accept in [AcceptPolicy::Reset, AcceptPolicy::Refuse, AcceptPolicy::Hang] {
         let before = lab.proxies.apply(treat(accept)).await.unwrap().counters[&link(1, 3)];
         let mut treated = lab.dial(1, 3).await;
@@ -190,9 +201,11 @@ async fn each_caller_is_treated_as_the_plan_says() {
             is_reset(&mut treated).await;
         }
         lab.pair(2, 3).await;
+
         let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 3)];
         let seen = after.since(&before);
         assert_eq!((seen.dialled, seen.opened), (1, 0), "{accept:?} {seen:?}");
+        // A caller can be refused or left hanging only after its connection was taken to identify it.
         let taken = u64::from(accept != AcceptPolicy::Reset);
         assert_eq!((seen.taken, seen.unanswered, seen.closed), (taken, 0, 0), "{accept:?}");
         if accept == AcceptPolicy::Hang {

@@ -20,8 +20,10 @@ fn one_write_is_late_while_others_overtake_it() {
         mounted.watch(&WatchCommand::HoldNext(OperationKind::Write));
         let mut late = start(&mounted, "echo 1 >>late");
         eventually(|| mounted.tell(DiskCommand::Look).unwrap().figures.held == 1);
+
         fs::write(mounted.path("other"), "2").unwrap();
         assert!(late.try_wait().unwrap().is_none());
+
         assert_eq!(mounted.tell(DiskCommand::Heal).unwrap().figures.held, 1);
         assert!(late.wait().unwrap().success());
         assert_eq!(fs::read(mounted.path("late")).unwrap(), b"1\n");
@@ -38,9 +40,11 @@ fn a_first_start_loses_the_files_of_the_server_but_not_those_of_its_script() {
             let mut node = start(&mounted, &script);
             node.stdin.as_mut().unwrap().write_all(b"2").unwrap();
             eventually(|| fs::read(mounted.path("own")).is_ok_and(|own| own == b"2"));
+
             mounted.watch(&WatchCommand::EndSetUp);
             node.wait().unwrap();
             mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 }).unwrap();
+
             let read = |name| fs::read_to_string(mounted.path(name)).unwrap();
             assert_eq!(["etc/id", "copy"].map(read), ["1\n"; 2], "{server}");
             let can_tell = fs::exists("/proc/thread-self/children").unwrap();

@@ -125,6 +125,7 @@ async fn a_series_plays_nearly_all_pairs_of_actions() {
                 seen.extend(pairs(&explore(&environment, &ETCD, seed).await));
                 played = log(&mut environment).played.clone();
             }
+
             let classes = ETCD.map(|name| registry::by_name(name).unwrap());
             let mut allowed = BTreeSet::new();
             for (first, second) in
@@ -143,8 +144,10 @@ async fn a_series_plays_nearly_all_pairs_of_actions() {
                     }
                 }
             }
+
             let missing = &allowed - &seen;
             println!("{} of {} pairs were played", allowed.len() - missing.len(), allowed.len());
+            // At most 5% of the allowed pairs may be missing.
             assert!(missing.len() * 20 <= allowed.len(), "{missing:?}");
         })
         .await;
@@ -185,6 +188,7 @@ async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_d
             );
         }
     }
+
     let mut durable = cluster(3, 3);
     durable.switched_off = &["drawn", "strike", "swap", "absence", "succession"];
     assert_eq!(most_lost(&explore(&durable, &FEW, 1).await), 3);
@@ -212,6 +216,7 @@ async fn a_series_repeats_no_theme_while_others_are_left() {
 async fn a_replay_keeps_the_pace_of_themes_and_leaves_out_a_source_that_is_switched_off() {
     let mut first = cluster(3, 3);
     let receipts = explore(&first, &FEW, 1).await;
+
     let mut replay = |switched_off| {
         let mut environment = cluster(3, 3);
         environment.switched_off = switched_off;
@@ -219,12 +224,14 @@ async fn a_replay_keeps_the_pace_of_themes_and_leaves_out_a_source_that_is_switc
         log(&mut environment).replayed_sources = log(&mut first).sources.clone();
         environment
     };
+
     let starts = |receipts: &[Receipt]| {
         Vec::from_iter(
             receipts[..60].iter().map(|receipt| (receipt.fault.clone(), receipt.injected)),
         )
     };
     assert_eq!(starts(&explore(&replay(&[]), &FEW, 2).await), starts(&receipts));
+
     let mut without = replay(&["theme"]);
     explore(&without, &FEW, 2).await;
     let has_themes = |log: &MomentLog| log.sources.iter().any(|source| source.starts_with("theme"));
@@ -334,12 +341,14 @@ async fn some_bursts_run_commands_beside_each_other_or_have_a_fault_throughout()
         let of_themes = rounds.filter(|(source, _)| source.starts_with("theme"));
         bursts.extend(of_themes.map(|(_, round)| round.entries.clone()));
     }
+
     let spans = |burst: &[Entry], class: &str| {
         let lasting = burst.iter().find(|entry| entry.fault == class && entry.id > 1);
         lasting.is_some_and(|entry| {
             entry.trigger.latest().is_zero() && entry.latest_end() >= burst[0].latest_end()
         })
     };
+
     assert!(bursts.iter().any(|burst| spans(burst, "compact") && spans(burst, "backup")));
     assert!(bursts.iter().any(|burst| spans(burst, "slow")));
     assert!(bursts.iter().flatten().any(|entry| entry.how["repeats"] == true));
@@ -371,6 +380,7 @@ async fn only_a_durable_cluster_loses_its_majority_and_either_side_returns_first
             explore(&environment, &FEW, seed).await;
             rounds.extend(rounds_of(&mut environment, "overlap"));
         }
+
         let leader_returns_first = |round: &Vec<Entry>| {
             assert_eq!([round[0].target, round[1].target], [Target::Leader, Target::Followers]);
             round[0].duration < round[1].duration

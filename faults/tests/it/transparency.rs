@@ -53,6 +53,7 @@ async fn streams_arrive_as_they_were_sent() {
     for seed in 0..60 {
         bytes += exchange(lab.pair(1, 2).await, seed).await;
     }
+
     // The proxy counts after it writes, so the counters are final only when it has no connections.
     lab.emptied().await;
     let counters = lab.counters(1, 2);
@@ -84,6 +85,7 @@ async fn half_a_close_stays_half() {
     let mut got = Vec::new();
     soon("the end", target.read_to_end(&mut got)).await.unwrap();
     assert_eq!(got, b"last");
+
     crosses(&mut target, &mut dialler, b"still here").await;
     target.shutdown().await.unwrap();
     assert_eq!(soon("the end", dialler.read(&mut [0])).await.unwrap(), 0);
@@ -123,6 +125,7 @@ async fn a_node_that_is_down_resets_and_comes_back_elsewhere() {
         Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
     }
     assert_eq!(lab.counters(1, 2).refused, 1);
+
     let elsewhere = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = elsewhere.local_addr().unwrap();
     lab.proxies.set_upstream(node(2), Some(Upstream { peer: at, client: at }));

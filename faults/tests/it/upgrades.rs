@@ -60,8 +60,10 @@ async fn each_step_takes_only_nodes_that_run_the_other_variant() {
     let steps = [("one", false), ("one", false), ("all", false), ("one", false), ("all", true)];
     let steps = (1..).zip(steps).map(|(id, (target, back))| step(id, target, back)).collect();
     let receipts = play(&FakeProcesses::new(4, true), steps).await;
+
     let hit =
         Vec::from_iter(receipts.iter().map(|receipt| (receipt.nodes.len(), receipt.effective)));
+    // `all` takes the two remaining nodes, so the fourth step finds none. The last takes all four back.
     assert_eq!(hit, [(1, true), (1, true), (2, true), (0, false), (4, true)]);
     assert_eq!(
         BTreeSet::from_iter(receipts[..3].iter().flat_map(|receipt| &receipt.nodes)).len(),
@@ -87,6 +89,7 @@ async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
         let mut environment = FakeProcesses::new(3, true);
         environment.variants.steps = [5, 10, 15].map(|id| step(id, "one", false)).into();
         let played = Nemesis::play_rounds(&rounds, settings.work, &environment, pending()).await;
+
         let (steps, others): (Vec<_>, Vec<_>) =
             played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");
         assert_eq!(

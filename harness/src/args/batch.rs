@@ -208,6 +208,8 @@ mod tests {
     fn shards_are_counted_from_zero_or_from_one() {
         assert_eq!(shard("3/8"), Ok(Shard { number: 3, count: 8 }));
         assert_eq!(shard("0/8"), shard("8/8"));
+
+        // A shard beyond the count, no shards, no count, a negative shard, and too many shards.
         for bad in ["9/8", "0/0", "3", "-1/2", "1/1001"] {
             assert!(shard(bad).is_err(), "{bad}");
         }

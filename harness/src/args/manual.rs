@@ -102,6 +102,7 @@ fn commands_in_code_blocks_parse() {
     let command = Regex::new(&format!("(?m)(?:{before})(harness [a-z-][^|&;\n]*)")).unwrap();
     let word = Regex::new(r#"(?:"[^"]*"|'[^']*'|[^ ])+"#).unwrap();
     let end = Regex::new("^(?:#|[0-9]?[<>])").unwrap();
+
     check_files("*.md", |path, text| {
         let [_, code] = prose_and_code(&text.replace("\\\n", ""));
         let check = |mut line: &str| {
@@ -109,6 +110,7 @@ fn commands_in_code_blocks_parse() {
             if path.ends_with("commands.md") {
                 line = line.split("  ").next().unwrap();
             }
+
             let words = word
                 .find_iter(line)
                 .map(|word| word.as_str())

@@ -26,6 +26,7 @@ fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
     if let Some(examples) = command.get_before_help() {
         *page += &format!("\n```text\n{examples}\n```\n");
     }
+
     let arguments: Vec<Arg> = command.get_arguments().cloned().collect();
     let is_own =
         |argument: &&Arg| !inherited.iter().any(|global| global.get_id() == argument.get_id());
@@ -34,12 +35,14 @@ fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
     if !rows.is_empty() {
         *page += &format!("\n| argument | meaning |\n|---|---|\n{rows}");
     }
+
     let notes = command.get_after_help().map(ToString::to_string);
     if let Some(notes) = notes
         && notes != text::SEE_HELP
     {
         *page += &format!("\n{notes}\n");
     }
+
     let inherited: Vec<Arg> = arguments
         .into_iter()
         .filter(|argument| argument.is_global_set() || argument.get_id() == "help")

@@ -40,12 +40,14 @@ impl RunCommand {
         let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
         let typed =
             typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
+
         let mut command = Self::default();
         for flag in RunArgs::augment_args(clap::Command::new("run")).get_arguments() {
             let id = flag.get_id().as_str();
             if typed.value_source(id) != Some(ValueSource::CommandLine) {
                 continue;
             }
+
             let values: Vec<String> =
                 typed.get_raw(id).into_iter().flatten().map(to_utf8).collect::<Result<_, _>>()?;
             command = match flag.get_long() {

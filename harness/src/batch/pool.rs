@@ -137,6 +137,7 @@ async fn execute(
     let mut command = Command::new("/proc/self/exe");
     // The child names the program in its errors, which a series shows.
     command.arg0(program::path()).args(run.words()).env_remove("COLUMNS").stdin(Stdio::null());
+
     // Ctrl-C must not reach the child, which would report a run that was cut short.
     command.process_group(0).kill_on_drop(true);
     let parent = getpid();
@@ -147,6 +148,7 @@ async fn execute(
     };
     // SAFETY: the closure only makes system calls, and allocates nothing.
     unsafe { command.pre_exec(die_with_parent) };
+
     tracing::debug!("starting `{run}`");
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|e| format!("the run cannot start: {e}"))?;
@@ -155,6 +157,7 @@ async fn execute(
         .map_err(|_| format!("the run did not end within {}", duration::text(limit)))?
         .map_err(|e| format!("the output of the run cannot be read: {e}"))?;
     tracing::debug!("`{run}` ended ({})", output.status);
+
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
     let document = document.filter(|document| !document.provisional).unwrap_or_else(|| {
@@ -165,6 +168,7 @@ async fn execute(
             label(&joined_errors, 600)
         ))
     });
+
     let exit = Exit::ALL.into_iter().find(|exit| output.status.code() == Some(exit.code().into()));
     // A child that has only just started does not catch the signal yet.
     let was_stopped_at_start =

@@ -256,6 +256,7 @@ mod tests {
     fn some_class_is_always_played_and_a_failure_without_suspects_steers_nothing() {
         assert_eq!(next_runs(None, "crash,kill", Gravity::Stall, &[20])[0], "crash");
         assert_eq!(next_runs(None, "kill", Gravity::Stall, &[20]).concat(), "");
+
         let mut steering = Steering::of_classes(None, ["kill", "partition"].into_iter());
         let calm = DistinctFailure { time: Some(Nanos(40)), ..failure(Gravity::Crash) };
         steering.avoid_class(&calm, &receipts());
@@ -265,9 +266,12 @@ mod tests {
     #[test]
     fn spellings_are_left_out_if_clients_sent_them_in_the_window() {
         for (spelling_absence, window, expected) in [
+            // The clients varied their spelling from 20 to 25.
             (Some(0), [24, 40], Some("all,-spelling")),
+            // The window begins after that time, or ends before it.
             (Some(0), [26, 40], None),
             (Some(0), [5, 19], None),
+            // These clients know no other spelling.
             (None, [24, 40], None),
         ] {
             let usual = Steering::of_classes(Some("all".to_owned()), ["kill"].into_iter());

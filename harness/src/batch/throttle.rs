@@ -62,6 +62,7 @@ mod tests {
             }
             throttle.limit()
         };
+
         assert_eq!(after(9, 0.1, 4), 5, "the next run must show its load first");
         assert_eq!(after(9, 0.1, 8), 8);
         assert_eq!(after(1, 5.0, 8), 8, "one bad moment changes nothing");

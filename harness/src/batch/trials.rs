@@ -376,14 +376,18 @@ mod tests {
         let setup = |seed, schedule| {
             Played::of_schedule(&RunCommand::default().with("seed", seed), schedule)
         };
+
         let trials = [
             ("old", "sought", "kill", Failed),
             ("old", "sought", "kill", Failed),
+            // An untested run does not count.
             ("old", "sought", "kill", Untested),
             ("old", "sought", "pause", Passed),
             ("old", "other", "kill", Passed),
+            // This version counts, because the failure still came under another setup.
             ("half fixed", "sought", "kill", Passed),
             ("half fixed", "sought", "pause", Failed),
+            // This version does not count, because only another failure came.
             ("fixed", "sought", "kill", Passed),
             ("fixed", "other", "kill", Failed),
         ];
@@ -391,6 +395,7 @@ mod tests {
             let log = TrialLog { version: version.to_owned() };
             log.keep(&failed, &crash(error), &setup(seed, schedule), (&failed, &[]), outcome);
         }
+
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
         assert_eq!(kept.rate(&setup(0, "kill")), FailureRate { failures: 2, runs: 3 });
         assert_eq!(kept.latest_rate(&setup(0, "kill")), FailureRate { failures: 0, runs: 1 });
@@ -421,12 +426,14 @@ mod tests {
             Played::of_schedule(&RunCommand::default().with("time", seconds), "kill")
                 .lasting(Duration::from_secs(seconds))
         };
+
         let log = TrialLog { version: String::new() };
         for (seconds, outcome) in [(4, Failed), (4, Failed), (9, Failed), (9, Passed), (2, Passed)]
         {
             log.keep(&failed, &crash("sought"), &setup(seconds), (&failed, &[]), outcome);
         }
         log.keep_overtaken(&failed, &crash("sought"), &setup(4));
+
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
         assert_eq!(kept.rate(&setup(4)), FailureRate { failures: 2, runs: 4 });
         assert_eq!(kept.rate(&setup(9)), FailureRate { failures: 1, runs: 2 });
@@ -438,6 +445,7 @@ mod tests {
         let plan = Plan::resolve(&runner::plans::Request::default(), Seed(1)).unwrap();
         let mut series = SeriesTrials::default().with_version("old");
         let folder = |name| RunFolder::at(&top.path().join(name));
+
         for (name, faults, verdict) in [
             ("earlier", None, Verdict::Valid),
             ("failed", None, Verdict::Invalid),
@@ -453,6 +461,7 @@ mod tests {
                 let file = serde_json::json!({"rates": 1, "periods": periods});
                 records::write_json(&folder(name).root().join("rates.json"), &file).unwrap();
             }
+
             let mut check = Check::new("crashes", verdict, "");
             check.set_failures([crash("sought")]);
             let checks = vec![check, Check::new("coverage", Verdict::Valid, "")];
@@ -463,6 +472,7 @@ mod tests {
                 &VerdictDocument::of(name, checks),
             );
         }
+
         let kept = KeptTrials::read(&folder("failed"), &crash("sought"), Vec::new());
         assert_eq!(kept.rate(&Played::default()), FailureRate { failures: 1, runs: 3 });
     }

@@ -16,14 +16,17 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     if is_called_by_supervisor {
         return args.removal.execute(&docker).map(|_| Exit::Valid).map_err(Failure::environment);
     }
+
     let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
     let removed_images = exact::clear_cache()?;
     if let Some(summary) = &removed_images {
         say(summary.clone())?;
     }
+    // A machine without `docker` has nothing else to clean.
     if removed_images.is_some() && exact::on_path("docker").is_none() {
         return Ok(Exit::Valid);
     }
+
     let runs = leftovers(&docker).map_err(|why| {
         Failure::environment(why)
             .hint("`harness clean` needs the `docker` program and the right to use its engine")
@@ -31,6 +34,7 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     if runs.is_empty() && removed_images.is_none() {
         say("No run has left anything.".to_owned())?;
     }
+
     let mut errors = Vec::new();
     for (project, leftover) in runs {
         match leftover {
@@ -45,6 +49,7 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
             },
         }
     }
+
     if errors.is_empty() {
         return Ok(Exit::Valid);
     }

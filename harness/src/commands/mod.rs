@@ -70,6 +70,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         terminal::show_log();
     }
     tracing::debug!("harness {}", env!("CARGO_PKG_VERSION"));
+
     let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
         Command::Run(args) => run::execute(&args),

@@ -20,6 +20,7 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     if let Some(run) = &args.replay {
         latest::announce(run, args.output.quiet)?;
     }
+
     let args = RunArgs { replay: args.replay.as_deref().map(latest::resolve), ..args.clone() };
     let args = &args.completed()?;
     exact::check_tools(&args.exact)?;
@@ -27,20 +28,24 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
         return Err(Failure::usage("`--jobs` needs a series of runs")
             .hint("add `--count N` or `--until-failure`"));
     }
+
     let first =
         first_plan(args).map_err(|failure| scaffold::advise(failure, &args.request.system))?;
+
     // The file is read here only to refuse a damaged one before any run starts.
     if let Some(path) = args.moments_file().filter(|path| path.exists()) {
         let hint = "remove the file, or name another with `--moments`";
         moments::read_shared(&path, "")
             .map_err(|error| Failure::usage(error.to_string()).hint(hint))?;
     }
+
     if args.capture {
         check_capture(&first)?;
     }
     for note in &first.host_notes() {
         terminal::announce(args.output.quiet, "Connected", note);
     }
+
     let signals = Signals::listen()?;
     if args.is_series() {
         run_series(args, &first, &signals)

@@ -152,6 +152,7 @@ pub(super) fn record_node_events(
                 if let Some(calls) = &calls {
                     calls.note_exit(node);
                 }
+
                 // A system may list exit codes with which a node asks to be restarted.
                 let is_listed =
                     restart_codes.get(&node).is_some_and(|codes| status.is_among(codes));
@@ -160,6 +161,7 @@ pub(super) fn record_node_events(
                 (at, Observed::Exit { node, status: status.into(), cause, asks_restart, log })
             }
         };
+
         tracing::debug!(event = ?what, "a node has started or ended");
         journal.record_at(at, what);
     }));

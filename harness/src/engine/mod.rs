@@ -216,11 +216,13 @@ fn execute_in(
     debug!(folder = %folder.root().display(), seed = %plan.seed, "starting a run");
     let clock = RunClock::start();
     write_plan(plan, folder)?;
+
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref());
     let mounts = if plan.has_disk_faults() { mounts } else { None };
     system.make_secrets_known();
+
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
@@ -229,12 +231,14 @@ fn execute_in(
         .enable_all()
         .build()
         .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
+
     let launch: Launch = Box::new(move |settings, now, on_wait| {
         Deployment::start_reporting(supervisor, settings, now, on_wait)
     });
     let signals = signals.clone();
     let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock };
     let ended = runtime.block_on(run(setup));
+
     // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
     // leave no thread behind.
     runtime.shutdown_timeout(if host.is_test() { EMBEDDED_SHUTDOWN_LIMIT } else { Duration::ZERO });
@@ -274,6 +278,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let clock = setup.clock.clone();
     let first_signal = setup.signals.reached(1);
     let mask = |failure| Secrets::known().mask_failure(failure);
+
     let mut run = tokio::select! {
         biased;
         () = first_signal => {
@@ -283,6 +288,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         }
         started = start::start(setup) => started.map_err(mask).inspect_err(|e| write_error(folder, e))?,
     };
+
     let host_loss = signals::first_failure(run.deployment.launcher().loss());
     let ended = tokio::select! {
         biased;
@@ -291,16 +297,19 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     };
     let ended = ended.and_then(|ending| run.notes.failure().map_or(Ok(ending), Err));
     let ended = final_audit(&run, ended).await;
+
     run.enter(Phase::Stop);
     let is_complete = matches!(ended, Ok(EndReason::Complete));
     let grace = if is_complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
     let mut ended = ended.and_then(|ending| stopped.map(|()| ending));
+    // A lost host or a failure in the background takes precedence over any other end.
     if let Some(loss) = run.deployment.host_loss().or_else(|| run.deployment.background_failure()) {
         run.audits.forbid_judging(&loss);
         ended = Err(loss);
     }
     let ended = ended.and_then(|ending| run.check_files().map(|()| ending));
+
     judge::judge(&mut run, ended.map_err(mask)).await
 }
 
@@ -359,9 +368,11 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             opened.map_err(|failure| sampler::note_starvation(run.sampler.as_deref(), failure))?
         }
     };
+
     if let Some(trials) = &run.options.kept_states {
         return crash_states::try_kept(run, Arc::clone(trials)).await;
     }
+
     let nodes = Arc::new(run.deployment.clone());
     let view = Arc::clone(&run.view);
     let journal = Arc::clone(&run.journal);
@@ -369,15 +380,18 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
     let drivers = programs.drive(run);
     let moments = RunMoments::load(run)?;
+
     let (ending, played) = work::work(run, &drivers, moments.as_ref()).await?;
     if let Some(moments) = moments {
         moments.save(run)?;
     }
+
     debug!(reason = ?ending, "the work has ended");
     drop(comparisons);
     if ending != EndReason::Stuck {
         report_heal(run, played);
     }
+
     if ending == EndReason::WrongAnswer {
         return ask_before_stop(run).await;
     }
@@ -387,6 +401,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     if let Some(failure) = run.notes.never_answered() {
         return Err(failure);
     }
+
     let interrupted = run.signals.reached(1);
     let stuck = run.nemesis_hooks.overdue();
     let not_a_client = run.notes.not_a_client();
@@ -472,9 +487,11 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
         run.warn("healing did not end in time; what was left was released".to_owned());
         return;
     };
+
     // The first fault that cannot be healed is mostly the cause of the others.
     let Some(((id, why), others)) = played.unhealed.split_first() else { return };
     run.nemesis_hooks.note_unhealed();
+
     let mut text = format!("fault {id}: {why}");
     let nodes = played
         .receipts
@@ -483,6 +500,7 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
         .flat_map(|receipt| &receipt.nodes);
     let live = run.deployment.live();
     let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
+
     // Quote the log of a target that is down. After a crash, the verdict quotes the error instead.
     let has_crashed =
         run.deployment.exits().iter().any(|exit| exit.cause == records::ExitCause::Unexplained);
@@ -491,6 +509,7 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
     {
         text += &format!("; the last line of {node} is `{line}`");
     }
+
     if !others.is_empty() {
         text += &format!("; {} more could not be healed either", others.len());
     }

@@ -99,7 +99,10 @@ impl Fault for Pause {
             0..35 => random.between(Duration::from_millis(300), Duration::from_millis(1500)),
             _ => random.between(Duration::from_millis(1500), Duration::from_secs(4)),
         };
+
         let plain_pause = Draft::new(target, nodes, duration);
+
+        // Sometimes the leader also resumes without contact to its peers.
         let together = target == Target::LeaderMinority;
         let hits_leader_with_peers = target != Target::One && nodes >= 2;
         let resumes_cut_off =
@@ -107,6 +110,7 @@ impl Fault for Pause {
         if !resumes_cut_off {
             return plain_pause;
         }
+
         // The leader is stopped for longer than an election takes. After it resumes, it stays cut off for about as long
         // as a leader needs to step down by itself.
         let duration = random.between(Duration::from_millis(1500), Duration::from_secs(3));

@@ -139,6 +139,7 @@ impl Fault for Starve {
         Box::pin(async move {
             let processors = processors(context)?;
             let mut watched = Vec::<ObservedNode>::deserialize(&*seen).unwrap_or_default();
+
             let start = Instant::now();
             while start.elapsed() < context.entry.duration && context.sleep(OBSERVE_INTERVAL).await
             {
@@ -149,6 +150,7 @@ impl Fault for Starve {
                         let node = observed.node;
                         return Err(EnvironmentError(format!("{node} is another process now")));
                     }
+
                     observed.looks += 1;
                     observed.stopped += u64::from(stopped);
                     observed.last_cpu_ms = cpu_ms;

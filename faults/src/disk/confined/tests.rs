@@ -72,11 +72,15 @@ fn the_root_may_be_a_link_and_a_file_may_have_two_names_inside() {
     symlink(folder.path(), folder.path().join("results")).unwrap();
     let data = Confined::new(&folder.path().join("results/run/data"), 2);
     data.create_folder().and(data.join("a").write("a")).unwrap();
+
     fs::hard_link(data.join("a").path(), data.join("b").path()).unwrap();
     data.edit(Path::new("a")).unwrap();
+
+    // A path with `..` and an absolute path are refused, even though both lead back inside.
     for outside in [Path::new("../data/a"), &data.join("a").path()] {
         assert_eq!(data.join(outside).remove().unwrap_err().kind(), ErrorKind::CrossesDevices);
     }
+
     data.clear(&[data.join("b").path()]).unwrap();
     assert_eq!(data.names().unwrap(), ["b"]);
 }

@@ -277,16 +277,20 @@ mod tests {
 
     #[test]
     fn answers_have_the_sizes_that_the_kernel_expects() {
+        // The sizes are those of the structs in `linux/fuse.h`.
         assert_eq!(lookup_reply(Stat::default()).len(), 128);
         assert_eq!(attributes_reply(Stat::default()).len(), 104);
         assert_eq!(
             (open_reply(0).len(), size_reply(1).len(), statfs_reply(1 << 20, 0).len()),
             (16, 8, 80)
         );
+
         let mut offer = Body::default();
         offer.u32(7).u32(40).u32(4096).u32(u32::MAX);
         assert_eq!(init_reply(Arguments(&offer.0)).unwrap().len(), 64);
         assert!(init_reply(Arguments(&[8, 0, 0, 0, 40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])).is_err());
+
+        // An error is a bare header of 16 bytes, with the negated error number.
         let failed = encode_reply(3, Err(Errno::ENOENT));
         assert_eq!((failed.len(), &failed[4..8]), (16, &(-2_i32).to_ne_bytes()[..]));
     }

@@ -62,6 +62,7 @@ pub(crate) fn add_name(
     let directory = header.inode;
     let parent = tree.stat(directory)?;
     let inherited_setgid = parent.mode & libc::S_ISGID;
+
     let (inode, special) = match header.operation {
         op::LINK => {
             let inode = fields.u64()?;
@@ -94,6 +95,7 @@ pub(crate) fn add_name(
             let mode = fields.u32()?;
             (tree.create_unnamed(mode), None)
         }
+        // `CREATE`
         _ => {
             let _flags = fields.u32()?;
             let mode = fields.u32()?;
@@ -101,10 +103,12 @@ pub(crate) fn add_name(
             (tree.create(directory, fields.name()?, mode)?, None)
         }
     };
+
     tree.metadata_mut(inode)?.special = special;
     // A directory with the setgid bit passes its group on.
     let group = if inherited_setgid == 0 { header.group } else { parent.group };
     adopt(tree, inode, (header.user, group))?;
+
     if header.operation != op::TMPFILE {
         touch(tree, directory)?;
     }
@@ -134,6 +138,7 @@ pub(crate) fn remove_name(
             let from = (directory, fields.name()?);
             let to = (new_directory, fields.name()?);
             let inodes = [from, to].map(|(directory, name)| tree.lookup(directory, name));
+
             match flags {
                 // The kernel has already refused `RENAME_NOREPLACE` if the new name exists.
                 0 | libc::RENAME_NOREPLACE => tree.rename(from, to)?,
@@ -144,6 +149,7 @@ pub(crate) fn remove_name(
             touch(tree, new_directory)?;
         }
     }
+
     touch(tree, directory)
 }
 
@@ -167,6 +173,7 @@ pub(crate) fn set_attributes(
     const ACCESSED: u32 = 1 << 4;
     const MODIFIED: u32 = 1 << 5;
     const DROP_PRIVILEGES: u32 = 1 << 11;
+
     let mask = fields.u32()?;
     let _padding_and_handle = fields.bytes(12)?;
     let size = fields.u64()?;
@@ -196,6 +203,7 @@ pub(crate) fn set_attributes(
     if mask & MODE != 0 {
         tree.set_mode(inode, mode)?;
     }
+
     let metadata = tree.metadata_mut(inode)?;
     if mask & USER != 0 {
         metadata.user = user;
@@ -210,6 +218,7 @@ pub(crate) fn set_attributes(
     if mask & MODIFIED != 0 {
         metadata.times.modified = time(modified_seconds, modified_nanos);
     }
+
     touch_inode(tree, inode)?;
     tree.stat(inode).map(fuse::attributes_reply)
 }

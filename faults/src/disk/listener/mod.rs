@@ -52,15 +52,18 @@ pub fn install() -> Result<OwnedFd> {
     const SECOND_ARGUMENT_OFFSET: u32 = 24;
     const SYNC_STEPS: usize = CALLS.len() * 6;
     const REFUSED_STEPS: usize = 2 * 7;
+
     if !cfg!(any(target_arch = "x86_64", target_arch = "aarch64")) {
         return Err(Errno::ENOSYS.into());
     }
+
     let step = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load = |offset| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
     let compare_and_skip =
         |value, if_equal, if_not| step(libc::BPF_JMP | libc::BPF_JEQ, value, if_equal, if_not);
     let return_action = |action| step(libc::BPF_RET, action, 0, 0);
     let notify = return_action(libc::SECCOMP_RET_USER_NOTIF);
+
     // Each block of steps notifies the listener if the call matches, and otherwise skips to the next block.
     let syncs = CALLS.into_iter().flat_map(|(arch, sync, syncfs)| {
         [
@@ -72,6 +75,8 @@ pub fn install() -> Result<OwnedFd> {
             notify,
         ]
     });
+
+    // `fallocate` and `ioctl` are reported only if their second argument asks for what the disk refuses.
     let refused = [
         (libc::SYS_fallocate, step(libc::BPF_JMP | libc::BPF_JSET, REFUSED_MODES, 0, 1)),
         (libc::SYS_ioctl, compare_and_skip(FS_IOC_FIEMAP, 0, 1)),
@@ -85,15 +90,19 @@ pub fn install() -> Result<OwnedFd> {
         ];
         call.into_iter().chain([load(SECOND_ARGUMENT_OFFSET), test, notify])
     });
+
+    // The last step stays as it is, and allows every call that no block has matched.
     let mut steps = [return_action(libc::SECCOMP_RET_ALLOW); SYNC_STEPS + REFUSED_STEPS + 1];
     for (place, step) in steps.iter_mut().zip(syncs.chain(refused)) {
         *place = step;
     }
     let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+
     // Like the real calls, a received call ignores all signals but SIGKILL. The filter must not slow down the processor.
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
         | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
         | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+
     // SAFETY: the program describes `steps`, and the kernel only reads both.
     let fd = unsafe {
         libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
@@ -218,10 +227,12 @@ impl SyncListener {
             self.filters.insert(self.next_key, Filter { listener, is_latched, last_id: None });
             self.next_key += 1;
         }
+
         if has_news {
             // A listener hangs up when no process uses its filter any more.
             self.filters.retain(|_, filter| !filter.has(PollFlags::POLLHUP));
         }
+
         // The latch reports the calls of the filters that it watches. The others must be polled.
         let mut filters_with_call = self.latch.take();
         for (key, filter) in &self.filters {
@@ -229,6 +240,7 @@ impl SyncListener {
                 filters_with_call.push(*key);
             }
         }
+
         let mut events = Vec::new();
         for key in filters_with_call {
             if let Some(id) = self.take_call(key, &mut events) {
@@ -253,21 +265,25 @@ impl SyncListener {
             events.push(Event::Missed);
             return None;
         };
+
         // IDs are consecutive, so a gap means that a call was taken back before it was received.
         if filter.last_id.replace(id).is_some_and(|last| last.wrapping_add(1) != id) {
             events.push(Event::Missed);
         }
+
         let (_, sync_number, syncfs_number) =
             CALLS.into_iter().find(|(arch, ..)| *arch == data.arch)?;
         let number = data.nr.cast_unsigned();
         let is_sync = number == sync_number;
         let is_syncfs = number == syncfs_number;
+
         // All calls but `sync` have a descriptor as their first argument.
         let descriptor = PathBuf::from(format!("/proc/{pid}/fd/{}", data.args[0] as i32));
         if !is_sync && is_bad(&descriptor) {
             filter.resume(id);
             return None;
         }
+
         let device = device_of(&descriptor);
         // The second device is that of the folder which the mount hides.
         let [disk_device, _] = self.devices;
@@ -280,6 +296,7 @@ impl SyncListener {
             events.push(Event::Sync);
             return Some(id);
         }
+
         if is_on_disk {
             let is_ioctl = number == libc::SYS_ioctl as u32;
             let limitation = if is_ioctl { Limitation::Ioctl } else { Limitation::Fallocate };

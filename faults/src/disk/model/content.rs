@@ -215,6 +215,7 @@ mod tests {
         let mut content = Content::default();
         content.write(4000, &[7; 5000]);
         assert_eq!((content.size(), content.allocated()), (9000, 3));
+
         content.resize(4100);
         content.resize(9000);
         assert_eq!(content.read(4000, 100), [7; 100]);

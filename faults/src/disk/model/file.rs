@@ -283,6 +283,7 @@ impl File {
     fn draw_survivor(&self, torn: Torn, cut: Cut<'_>, random: &mut Random) -> Content {
         let interrupted = self.draw_interrupted_version(random);
         let completed = self.draw_completed_version(interrupted, random);
+
         let mut disk = self.durable.clone();
         let mut size = 0;
         for time in completed.into_iter().chain([interrupted]) {
@@ -292,6 +293,7 @@ impl File {
             } else {
                 vec![true; sectors.len()]
             };
+
             let mut kept_end = 0;
             let mut size_limit = self.version(time.min(cut.time), None).size();
             for ((sector, bytes), is_kept) in sectors.into_iter().zip(kept) {
@@ -307,6 +309,7 @@ impl File {
             }
             size = size.max(kept_end.min(size_limit));
         }
+
         let size = self.draw_length(size, cut, random);
         disk.resize(size.max(self.durable.size()));
         disk

@@ -262,6 +262,7 @@ impl Tree {
         only_data: bool,
     ) -> Result<(), Errno> {
         let covers_all_dirty_pages = self.file(inode)?.is_clean_outside(pages);
+
         if self.promises == Promises::Ext4 {
             let is_reshape =
                 |record: &&Record| matches!(record.change, Change::Shape(file, _) if file == inode);
@@ -269,6 +270,7 @@ impl Tree {
                 self.journal.iter().rfind(is_reshape).map_or(0, |record| record.time);
             self.commit_until(last_reshape);
         }
+
         // On ext4, a data sync that only overwrites durable pages needs no further commit. The dirty
         // pages outside the range have no blocks yet, so the journal knows nothing of them.
         let can_skip_journal = !covers_all_dirty_pages
@@ -278,6 +280,7 @@ impl Tree {
         if !can_skip_journal {
             self.commit_for(inode, only_data);
         }
+
         let file = self.file_mut(inode)?;
         if covers_all_dirty_pages {
             file.sync();
@@ -317,6 +320,7 @@ impl Tree {
             self.committed + random.below(self.clock - self.committed + 1)
         };
         let is_ordered = self.promises == Promises::Ext4 || random.chance(50);
+
         // A place is what a record changes: a name in a directory, or an inode itself.
         let mut lost_places = BTreeSet::new();
         let mut has_lost_directory = false;
@@ -387,6 +391,7 @@ impl Tree {
         let journal_end =
             if torn == Torn::Nothing { self.committed } else { self.commit_survivors(random) };
         let lost_shapes = self.discard_journal();
+
         let mut total = LostData::default();
         let is_ext4 = self.promises == Promises::Ext4;
         for (number, inode) in &mut self.inodes {
@@ -397,6 +402,7 @@ impl Tree {
                 lost.names += 1;
             }
             inode.metadata.xattrs.clone_from(&inode.metadata.durable_xattrs);
+
             match &mut inode.kind {
                 Kind::File(file) => {
                     let shapes = lost_shapes.get(number).map_or(&[][..], Vec::as_slice);
@@ -419,6 +425,7 @@ impl Tree {
                 }
             }
         }
+
         self.committed = self.clock;
         let is_full = false;
         self.fill(is_full);

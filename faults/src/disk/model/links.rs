@@ -93,10 +93,12 @@ impl Tree {
                 used.push(number);
                 continue;
             }
+
             if !inode.links.is_removed {
                 inode.links.is_removed = true;
                 self.removed_bytes += inode.taken();
             }
+
             if inode.links.recorded == 0
                 && let Some(inode) = self.inodes.remove(&number)
             {
@@ -108,6 +110,7 @@ impl Tree {
             }
         }
         self.orphans.extend(used);
+
         // This bounds the memory of a program that replaces large files and never syncs their names.
         if self.removed_bytes > self.capacity / 4 {
             self.commit_until(self.clock);

@@ -308,6 +308,7 @@ impl Tree {
         if to_name.len() > NAME_LIMIT_BYTES {
             return Err(Errno::ENAMETOOLONG);
         }
+
         let old = self.names(to_parent)?.get(to_name).copied();
         if let Some(old) = old {
             let replaces_directory = self.attributes(old)?.directory;
@@ -321,9 +322,12 @@ impl Tree {
                 _ => {}
             }
         }
+
+        // POSIX does nothing if both names are links to the same file.
         if old == Some(inode) {
             return Ok(());
         }
+
         if old.is_some() {
             // ext4 starts to write a file that replaces another one (`auto_da_alloc`).
             self.start_writeback(inode);

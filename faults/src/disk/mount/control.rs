@@ -49,6 +49,7 @@ impl Mount {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(true),
             Err(error) => return Err(error),
         }
+
         while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
             let text: Vec<u8> = line.drain(..=end).collect();
             if let Ok(command) = serde_json::from_slice(&text) {
@@ -59,6 +60,7 @@ impl Mount {
                 send_reply(control, answer)?;
             }
         }
+
         if line.len() > COMMAND_LIMIT_BYTES {
             return Err(Error::other("a command is too long"));
         }
@@ -146,6 +148,7 @@ impl Mount {
         if self.tripwire.is_some() && ordered.elapsed() < TRIPWIRE_WAIT {
             return None;
         }
+
         let open: u64 = self.references.values().map(|references| references.opens).sum();
         if open > 0 || !self.pending.is_empty() {
             if ordered.elapsed() < CLOSE_LIMIT {
@@ -155,14 +158,17 @@ impl Mount {
             return Some(Err(format!("{open} of its files are still open")));
         }
         self.power_loss = None;
+
         // A tripwire that is not set may have missed a sync, so nothing may be lost.
         if self.tripwire.as_ref().is_some_and(|wire| !wire.is_set()) {
             self.sync_all();
         }
+
         // Let all suspended syncs return: a caller that is still alive is not part of the node.
         if let Some(listener) = &mut self.listener {
             _ = listener.release(|_| true);
         }
+
         self.synced_all = None;
         let random = &mut Random::new(seed, TORN_STREAM);
         let (lost, remaining_digest) = self.watch.lose_power(&mut self.tree, torn, random);

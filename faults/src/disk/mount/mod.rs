@@ -129,12 +129,15 @@ impl Mount {
         let flags = OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let covered_folder = open(place, flags, Mode::empty())?;
         let device = File::from(namespace::mount_fuse(place)?);
+
+        // The root belongs to this process's user, and has the mode of the folder that it hides.
         let mut tree = Tree::new(promises, capacity);
         let owner = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         requests::adopt(&mut tree, ROOT, owner)?;
         let covered = fstat(&covered_folder)?;
         let space = fstatvfs(&covered_folder)?;
         tree.set_mode(ROOT, covered.st_mode)?;
+
         Ok(Self {
             device,
             devices: [device_of(place), Some(covered.st_dev)],
@@ -188,16 +191,20 @@ impl Mount {
         self.watch.controller =
             getsockopt(&control, sockopt::PeerCredentials).ok().map(|peer| peer.pid());
         send_reply(&mut control, Ok(self.reply()))?;
+
         let mut buffer = vec![0; fuse::REQUEST_LIMIT_BYTES];
         let mut line = Vec::new();
         loop {
             let input = self.wait(&control)?;
             self.receive_syncs(input.has_syncs)?;
+
             let mut requests_read = 0;
             while requests_read < REQUESTS_PER_TURN && self.read_request(&mut buffer)? {
                 requests_read += 1;
             }
             self.answer_due();
+
+            // A command must see the effect of all requests that came before it.
             let is_kernel_queue_empty = requests_read < REQUESTS_PER_TURN;
             if is_kernel_queue_empty {
                 if let Some(answer) = self.lose_if_closed() {
@@ -282,6 +289,7 @@ impl Mount {
         {
             return self.send(header.unique, reply);
         }
+
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
         self.observe_request(header, arguments, is_sync);
         let kind = requests::kind(header, arguments);
@@ -290,6 +298,7 @@ impl Mount {
         {
             set_up.note(header.thread, header.inode);
         }
+
         let due = if self.is_stopped() && can_hang(header, arguments) {
             self.figures.held += 1;
             None

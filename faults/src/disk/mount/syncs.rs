@@ -51,6 +51,7 @@ impl Mount {
                 }
             }
         }
+
         if has_news
             && let Some(tripwire) = &mut self.tripwire
             && tripwire.receive()?
@@ -75,18 +76,21 @@ impl Mount {
         let (_, flags) = requests::write_flags(fields)?;
         let end = offset + length as u64;
         let is_writeback = requests::is_writeback(header, fields);
+
         // ext4 reserves the space of a mapped page before the page changes, so a full disk never drops such a change.
         // The limit of a full disk is therefore lifted during a writeback.
         let lifted_limit = self.tree.filled.take_if(|_| is_writeback);
         let taken_before = self.tree.taken();
         let reply = requests::write(&mut self.tree, header.inode, &mut { fields });
         self.tree.filled = self.tree.filled.or(lifted_limit);
+        // The write went beyond the limit of the full disk.
         if lifted_limit.is_some_and(|limit| self.tree.taken() > limit.max(taken_before)) {
             self.note(Limitation::MappedOverflow);
         }
         if flags & O_DIRECT != 0 && !(offset | end).is_multiple_of(DIRECT_ALIGNMENT_BYTES) {
             self.note(Limitation::UnalignedWrite);
         }
+
         let reply = reply?;
         let file = self.tree.file_mut(header.inode)?;
         if is_writeback {
@@ -117,6 +121,7 @@ impl Mount {
         let handle = fields.u64()?;
         let only_data = fields.u32()? & FUSE_FSYNC_FDATASYNC != 0;
         self.figures.syncs += 1;
+
         let pages = self.covered_pages(header, handle, only_data).unwrap_or_else(|| {
             // The controller syncs only whole files, and a disk in a user namespace may not look at its threads.
             if !self.watch.is_controller(header.thread) {
@@ -124,6 +129,7 @@ impl Mount {
             }
             ALL_PAGES
         });
+
         let is_dirty = self.tree.file(inode)?.is_dirty_within(&pages);
         let fails = is_dirty
             && match self.sync_failure {
@@ -132,6 +138,7 @@ impl Mount {
                 Some(DiskCommand::FailNewFileSync) => !self.tree.has_news(inode),
                 Some(_) => self.tree.has_news(inode),
             };
+
         if fails {
             if self.sync_failure != Some(DiskCommand::FailEverySync) {
                 self.sync_failure = None;
@@ -140,6 +147,7 @@ impl Mount {
             self.tree.file_mut(inode)?.fail_sync(&pages);
             return Err(Errno::EIO);
         }
+
         self.tree.sync_pages(inode, &pages, only_data)
     }
 
@@ -157,12 +165,14 @@ impl Mount {
         let file = self.tree.file(header.inode).ok()?;
         let handle = self.handles.entry(handle).or_default();
         let sync_write_pages = handle.writes.remove(&header.thread).and_then(pages_around);
+
         let is_presumed_fsync =
             sync_write_pages.is_none() && !only_data && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
         if is_presumed_fsync || file.is_clean_outside(&sync_write_pages.clone().unwrap_or_default())
         {
             return Some(ALL_PAGES);
         }
+
         let pages = match caller::sync_call(header.thread) {
             Some(SyncCall::File) => {
                 handle.plain_syncs = handle.plain_syncs.saturating_add(1);
@@ -178,6 +188,7 @@ impl Mount {
             Some(SyncCall::Other) | None if header.thread > 0 => sync_write_pages,
             Some(SyncCall::Other) | None => None,
         };
+
         handle.plain_syncs = 0;
         if file.has_direct_writes { None } else { pages }
     }

@@ -93,10 +93,12 @@ impl Tripwire {
         if (header.operation, header.inode) == (op::LOOKUP, ROOT) && fields.name() == Ok(NAME) {
             return Some(Ok(fuse::lookup_reply(stat)));
         }
+
         // `FORGET` takes no reply.
         if header.inode != INODE || header.operation == op::FORGET {
             return None;
         }
+
         Some(match header.operation {
             op::GETATTR | op::SETATTR => Ok(fuse::attributes_reply(stat)),
             op::OPEN => Ok(fuse::open_reply(0)),

@@ -99,6 +99,7 @@ impl Watch {
                 self.seed = seed;
             }
         }
+
         self.last_command = Some(now);
         Sightings {
             seen: std::mem::take(&mut self.sightings.seen),
@@ -148,11 +149,13 @@ impl Watch {
         }
         self.release();
         self.paths.clear();
+
         // If nothing unsynced survives, the result is known before the loss.
         let predicted_digest = (torn == Torn::Nothing).then(|| tree.durable().digest());
         let (mut lost, files) =
             tree.lose_files(torn, tear.as_ref().map(|write| write.inode), random);
         self.lost_files = files.into_iter().take(FILES_LIMIT).collect();
+
         if let Some(Tear { kept, lost_bytes, .. }) = tear {
             lost.torn_bytes += kept.len() as u64;
             lost.bytes += lost_bytes;
@@ -173,15 +176,18 @@ impl Watch {
         if self.is_controller(header.thread) {
             return;
         }
+
         let Some(path) = self.path_kind_of(tree, header.inode, name) else { return };
         if matches!(verb, "rename" | "remove") || self.paths.len() > MEMORY_LIMIT {
             self.paths.clear();
         }
+
         let operation = format!("{verb} {path}");
         let divided_write = self.divide_write(tree, header, fields);
         let tearable_path = divided_write.map(|_| path.as_str());
         self.sightings.reached = self.advance_wanted(&operation, tearable_path);
         let previous_operation = self.predecessor(header.thread, &operation, &path);
+
         if let Some(DividedWrite { inode, offset, kept, lost }) = divided_write {
             let stops_in_write =
                 matches!(self.sightings.reached, Some((_, Moment::DuringWrite(_))));
@@ -269,6 +275,7 @@ impl Watch {
         }
         let (offset, bytes) = requests::written(&mut fields).ok()?;
         let end = offset.checked_add(bytes.len() as u64)?;
+
         // The kernel may pass on one write in two requests, which meet at the border of a page.
         if filled_page == Some((header.inode, offset)) {
             return Some(DividedWrite { inode: header.inode, offset, kept: &[], lost: bytes });
@@ -276,9 +283,11 @@ impl Watch {
         let fills_rest_of_page =
             end.is_multiple_of(PAGE as u64) && !offset.is_multiple_of(PAGE as u64);
         self.filled_page = fills_rest_of_page.then_some((header.inode, end));
+
         let extends = end > tree.attributes(header.inode).ok()?.size;
         let unit =
             if extends && tree.promises == Promises::Ext4 { PAGE as u64 } else { SECTOR as u64 };
+
         // The seed chooses one of the borders inside the write. Without any, it cannot tear.
         let first_unit = offset / unit;
         let last_unit = end.checked_sub(1)? / unit;

@@ -23,6 +23,7 @@ pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
     // Where each inode was written. Its further names become hard links.
     let mut first_names = BTreeMap::new();
     let mut folders = vec![(root.clone(), ROOT)];
+
     for (path, (inode, length)) in listing(tree) {
         let place = root.join(path);
         let about = tree.metadata(inode)?;
@@ -51,6 +52,7 @@ pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
         lchown(place.path(), Some(about.user), Some(about.group))?;
         first_names.insert(inode, place.path());
     }
+
     // Folders come last, because one may be read-only.
     for (place, inode) in folders.into_iter().rev() {
         set_metadata(&place.create_folder()?, tree, inode)?;

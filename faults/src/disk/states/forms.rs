@@ -81,6 +81,7 @@ impl Snapshot {
                 None
             }
         });
+
         let restored = after
             .keys()
             .filter(|path| !before.contains_key(*path))
@@ -89,6 +90,7 @@ impl Snapshot {
             .iter()
             .filter(|(_, (inode, length))| self.has_zeroed_end(survivor, *inode, *length))
             .map(|(path, _)| format!("; `{path}` ends with zeros in place of data"));
+
         changed.chain(restored).chain(zeroed).take(NAMED_LIMIT).collect()
     }
 
@@ -123,8 +125,10 @@ impl Snapshot {
         if unsynced.bytes + unsynced.names == 0 && synced_files == live_files {
             return forms;
         }
+
         forms.push(None);
         let drawn = self.draw_states(&synced_files, &live_files);
+
         // Data without its names and lengths, and the reverse, are rare by chance and break most assumptions.
         let mut preferred: Vec<&DrawnState> = Vec::new();
         if synced_files != live_files {
@@ -133,6 +137,7 @@ impl Snapshot {
             let with_new_names = drawn.iter().filter(|state| state.files == live_files);
             preferred.extend(with_new_names.min_by_key(|state| state.survived));
         }
+
         for DrawnState { form, .. } in preferred.into_iter().chain(&drawn) {
             if forms.len() < FORM_LIMIT && !forms.contains(form) {
                 forms.push(*form);

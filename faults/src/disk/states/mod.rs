@@ -237,11 +237,14 @@ impl Snapshots {
         if self.random.is_none() {
             return;
         }
+
+        // Bound the memory of the counters.
         if self.seen.len().max(self.turns.len()) >= SITUATION_LIMIT {
             self.seen.clear();
             self.turns.clear();
         }
         *self.seen.entry(operation(moment)).or_default() += 1;
+
         let situation = (moment.clone(), self.last_change.clone());
         let Moment::Between(_, operation) = moment else {
             // In the middle of a write, the snapshot gets the first part of the data.
@@ -249,6 +252,7 @@ impl Snapshots {
             return;
         };
         self.keep(tree, situation, None);
+
         match verb(moment) {
             Some("write") => {
                 let length = write.map_or(0, |write| write.kept.len() + write.lost.len());
@@ -288,6 +292,7 @@ impl Snapshots {
             }
             None => 1,
         };
+
         let rested = self.rested.map_or(began, |rested| rested.max(began));
         let is_new_situation = !rank.is_tried && occurrences == 1;
         let burst = if is_new_situation { BURST } else { BURST / 10 };
@@ -297,6 +302,7 @@ impl Snapshots {
         if self.is_behind || !is_drawn || is_out_of_time {
             return None;
         }
+
         self.waiting.remove(&situation);
         self.make_room(tree, rank)?;
         let mut tree = tree.clone();

@@ -67,6 +67,7 @@ mod tests {
             let mut entries = rounds.iter().flat_map(|round| &round.schedule.entries);
             entries.find(|entry| entry.fault == class && entry.same_as.is_none()).unwrap().clone()
         };
+
         let mut round = vec![entry("client-cut")];
         let joined = ["kill", "unreachable", "packet-loss"]
             .map(|class| join(&mut round, &entry(class), &settings));

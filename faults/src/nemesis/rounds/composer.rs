@@ -73,8 +73,10 @@ impl<'a> Composer<'a> {
                 choices.push((*weight, pattern));
             }
         }
+        // A class with several patterns must not be drawn more often for that.
         choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind() == b.kind());
         let pattern = self.random.weighted(&choices)?;
+
         let mut entry = Entry {
             target: Target::One,
             shape: pattern.shape.map(|_| PartitionShape::Isolate),
@@ -82,6 +84,7 @@ impl<'a> Composer<'a> {
             ..self.copy(pattern)
         };
         entry.copy_kind(pattern);
+
         if entry.shape.is_some() {
             Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
         }
@@ -123,15 +126,18 @@ impl<'a> Composer<'a> {
         let in_restart = false;
         let mut wanted = catalog.most_wanted(&crash.fault, in_restart, fits, &mut self.random);
         wanted.retain(|candidate| candidate.is_rare);
+
         // Prefer disk operations: there are far more kinds of log lines, and few of them matter.
         let has_disk = wanted.iter().any(|candidate| candidate.moment.is_on_disk());
         let aims_at_disk = has_disk && self.random.chance(80);
         wanted.retain(|candidate| candidate.moment.is_on_disk() == aims_at_disk);
+
         let Some(fewest_tries) = wanted.first().map(|candidate| candidate.tries) else {
             return false;
         };
         wanted.retain(|candidate| candidate.tries == fewest_tries);
         self.random.shuffle(&mut wanted);
+
         let any_of =
             Vec::from_iter(wanted.into_iter().take(most).map(|candidate| candidate.moment));
         let at_once = any_of.len();

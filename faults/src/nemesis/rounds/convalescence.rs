@@ -41,10 +41,12 @@ impl Convalescence {
         if self.idle_rounds >= IDLE_ROUNDS || round.iter().any(|entry| loses_files(&entry.fault)) {
             return false;
         }
+
         let settings = composer.settings_of(first);
         if settings.budget.survives_outage(settings.nodes) && !self.has_lost_files {
             return true;
         }
+
         let load = |entry: &Entry| {
             registry::by_name(&entry.fault)
                 .map(|fault| fault.load(entry, settings.nodes, &settings.budget))
@@ -52,6 +54,7 @@ impl Convalescence {
         if round.iter().any(|entry| load(entry) == Some(Load::Outage)) {
             return false;
         }
+
         let restarts = |entry: &Entry| registry::by_name(&entry.fault).is_some_and(restarts_nodes);
         // Restarted nodes count as lost. If this round restarts a node, so do all nodes that were
         // hit: they may have missed writes, which that restart could then lose.
@@ -60,6 +63,7 @@ impl Convalescence {
             let is_lost = matches!(entry.target, Target::Node(node) if lost.contains(&node));
             is_lost && load(entry) == Some(Load::Nodes(1))
         };
+
         let newly_disabled: usize = round
             .iter()
             .filter(|entry| !hits_only_lost_node(entry))

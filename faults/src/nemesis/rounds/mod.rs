@@ -147,8 +147,10 @@ impl Nemesis {
             further_end: None,
         };
         let mut outcome = RoundOutcome::default();
+
         // The disks count their moments from now on.
         watch_all(environment, &environment.nodes(), WatchCommand::Report, Stage::Running).await;
+
         while !is_stopped && played.unhealed.is_empty() {
             let next = tokio::select! {
                 biased;
@@ -156,11 +158,13 @@ impl Nemesis {
                 next = interlude.await_round(std::mem::take(&mut outcome)) => next,
             };
             let Some(Proposal { mut schedule, measures_failover, .. }) = next else { break };
+
             let leader = interlude.scheduler.run.pacer.aim(&mut schedule, environment);
             let watched = if measures_failover { leader } else { None };
             last_id = schedule.renumber(last_id);
             let left = interlude.left_for_round();
             let mut hold = interlude.vigil.hold(&mut schedule, watched.is_some(), left);
+
             let mut takeover = None;
             let failover_measured = async {
                 let Some(node) = watched else { return pending().await };
@@ -179,6 +183,7 @@ impl Nemesis {
                     () = has_shown_enough => {}
                 }
             };
+
             if schedule.entries.is_empty() {
                 // A round without entries is a stretch of contention without faults.
                 let length =
@@ -189,6 +194,7 @@ impl Nemesis {
                 environment.change_load(LoadChange::default());
                 continue;
             }
+
             let writes_before = environment.acknowledged_writes();
             let round = Self::play(&schedule, environment, early_end).await;
             outcome.writes = environment.acknowledged_writes().saturating_sub(writes_before);
@@ -275,6 +281,7 @@ impl Interlude<'_> {
                 }
             }
         }
+
         loop {
             self.recover().await;
             self.learn(std::mem::take(&mut last)).await;

@@ -183,11 +183,13 @@ impl<'a> Pacer<'a> {
         self.unplayed.clear();
         let turn =
             *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
+
         let mut rounds = Vec::from_iter(
             self.rounds.iter().filter(|round| round.schedule.classes().contains(&class)),
         );
         rounds.sort_by_key(|round| round.schedule.entries.len());
         let count = rounds.len();
+
         // Each turn starts one round further on, and takes the first round that fits.
         let skipped = turn as usize - 1;
         rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
@@ -200,6 +202,7 @@ impl<'a> Pacer<'a> {
                 && self.known_failover().is_some();
             let is_new = false;
             let mut schedule = self.fitted(round, is_new, is_measuring, left)?;
+
             if is_played_alone {
                 let entry = schedule.entries.into_iter().find(|entry| entry.fault == class)?;
                 let trigger = Trigger::At { time: Duration::ZERO };
@@ -230,12 +233,14 @@ impl<'a> Pacer<'a> {
         if is_attempt_due && let Some(attempt) = self.untested.next_attempt(left) {
             return Some((attempt, false));
         }
+
         for _ in self.rounds {
             let round = &self.rounds[self.position % self.rounds.len()];
             self.position += 1;
             if self.playback.explores && round.name == Round::OUTAGE {
                 continue;
             }
+
             let classes = round.schedule.classes();
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
@@ -248,6 +253,7 @@ impl<'a> Pacer<'a> {
             if self.playback.explores && !is_needed {
                 continue;
             }
+
             if let Some(mut schedule) = self.fitted(round, is_new, is_measuring, left) {
                 self.unplayed.retain(|class| !classes.contains(class));
                 if is_new && self.shares_openings() && round.name != Round::FAILOVER {
@@ -300,6 +306,7 @@ impl<'a> Pacer<'a> {
         let round_limit = self.room(&round.schedule.classes(), left);
         let mut schedule =
             if self.playback.is_scaled { self.scaled(round)? } else { round.schedule.clone() };
+
         if self.playback.explores
             && is_new
             && let [entry] = &mut schedule.entries[..]
@@ -309,6 +316,7 @@ impl<'a> Pacer<'a> {
             let enough = whole_milliseconds(self.assumed_failover() * 3 / 2);
             entry.duration = entry.duration.min(enough.max(least));
         }
+
         let length = schedule.entries.iter().map(Entry::latest_end).max()?;
         let must_be_played = is_new && self.playback.fits_classes;
         let is_scaled_failover = round.name == Round::FAILOVER && self.playback.is_scaled;
@@ -321,6 +329,7 @@ impl<'a> Pacer<'a> {
             let is_short = length <= (work / 3).max(round.length());
             return (is_short && length < round_limit).then_some(schedule);
         }
+
         let entry = schedule.entries.first_mut()?;
         let wanted = if is_measuring { self.wait_for_failover(work) } else { length };
         // The first failover may take nearly the whole run. Later ones leave time for the classes that are still to come.
@@ -328,6 +337,7 @@ impl<'a> Pacer<'a> {
         let must_share = other_unplayed_classes > 0 && !self.measured.is_empty();
         let share = if must_share { left / 2 } else { left };
         entry.duration = wanted.min(round_limit).min(share);
+
         let least = if must_be_played {
             Duration::from_millis(1)
         } else if is_new {
@@ -397,6 +407,7 @@ impl<'a> Pacer<'a> {
             self.can_measure = !self.measured.is_empty();
             return;
         };
+
         match takeover_time {
             Some(time) => {
                 // Only the times of the first measured class are kept, in ascending order.

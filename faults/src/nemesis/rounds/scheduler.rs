@@ -56,12 +56,14 @@ impl<'a> Scheduler<'a> {
         let span = if playback.explores { settings.work } else { Duration::ZERO };
         // Draws a time in the first `1 / divisor` of `span`.
         let mut draw_start = |divisor: u32| composer.random.between(Duration::ZERO, span / divisor);
+
         let outage = if playback.explores {
             rounds.iter().find(|round| round.name == Round::OUTAGE)
         } else {
             None
         };
         let outage = outage.map(|round| (&round.schedule, draw_start(2)));
+
         let accounts = Vec::from_iter(SOURCES.iter().map(|row| {
             let default_percent = row.share(playback, environment.nodes().len(), settings);
             let percent = if default_percent > 0 {
@@ -74,6 +76,7 @@ impl<'a> Scheduler<'a> {
                 if percent > 0 { draw_start(percent.div_ceil(4)) } else { Duration::ZERO };
             Account { name: row.name, source: (row.create)(), percent, earned_at }
         }));
+
         let pacer = Pacer::new(rounds, settings, playback, environment.shards().is_some());
         let run = RunState {
             composer,
@@ -151,6 +154,7 @@ impl<'a> Scheduler<'a> {
         // The shortest downtime so far serves as the time that a restart needs.
         self.run.restart = outcome.downtimes().chain(self.run.restart).min();
         self.run.pacer.record(&outcome.receipts);
+
         let Some(Ok(mut log)) = self.run.composer.environment.moments().map(|log| log.lock())
         else {
             return;
@@ -162,6 +166,7 @@ impl<'a> Scheduler<'a> {
         if explores {
             log.exploration.get_or_insert_default();
         }
+
         // A strike at a restart crashes its node even if no moment comes.
         let has_unplayed_entry =
             log.strikes.last().is_some_and(|round| round.entries.len() > outcome.receipts.len());
@@ -169,6 +174,7 @@ impl<'a> Scheduler<'a> {
         if outcome.strike().is_none() && may_forget_strike {
             log.forget_aim();
         }
+
         account.source.learn(&outcome, &self.run, &mut log);
         // With a share of 25%, for example, a source earns one second in four seconds of the run.
         account.earned_at += (took * 100).checked_div(account.percent).unwrap_or_default();

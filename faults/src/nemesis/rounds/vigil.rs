@@ -156,6 +156,7 @@ impl Hold {
         let mut first_write = None;
         let mut last_write: Option<Instant> = None;
         let planned_end = self.start + self.planned;
+
         loop {
             // A fault under which the cluster serves ends exactly as planned.
             let now = Instant::now();
@@ -172,6 +173,7 @@ impl Hold {
                 first_write.get_or_insert_with(Instant::now);
                 last_write = Some(Instant::now());
             }
+
             // The margin shows that the first write did not need the heal.
             self.is_served = first_write.is_some_and(|time| time.elapsed() >= SHORTEST_MARGIN);
             let is_serving = last_write.is_some_and(|time| time.elapsed() < RECENT);

@@ -166,6 +166,7 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
             }
         }
     }
+
     for &subnet in subnets {
         for (host, _) in OWN_HOSTS {
             let free = subnet.addresses().rfind(|address| !interfaces.contains_key(address));
@@ -175,6 +176,7 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
             interfaces.insert(free, Interface { host, subnet, port: Port::Host(host) });
         }
     }
+
     let hosts: BTreeSet<NodeId> = containers.iter().map(|container| container.host).collect();
     let nodes = hosts.into_iter().filter(|host| ![CLIENTS, SERVICES].contains(host)).collect();
     Ok(Table { nodes, interfaces, spread: None })
@@ -188,6 +190,7 @@ fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)
     for (address, names) in containers.iter().flat_map(|container| &container.addresses) {
         all.extend(names.iter().filter(fits_hosts_file).map(|name| (*address, name.clone())));
     }
+
     let mut add_unless_taken = |address: Ipv4Addr, name: String| {
         if all.iter().all(|(_, taken)| *taken != name) {
             all.push((address, name));
@@ -200,6 +203,7 @@ fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)
             add_unless_taken(*address, host.to_string());
         }
     }
+
     for (host, name) in OWN_HOSTS {
         if let Some((address, _)) = table.behind(Port::Host(host)).next() {
             add_unless_taken(address, name.to_owned());

@@ -89,13 +89,16 @@ fn holding(links: &[Link]) -> NetworkPlan {
 fn a_subnet_knows_its_addresses() {
     let subnet: Subnet = "10.1.0.9/29".parse().unwrap();
     assert_eq!(subnet.to_string(), "10.1.0.8/29");
+    // The addresses of the network and of its broadcast are left out.
     assert_eq!(
         Vec::from_iter(subnet.addresses().map(|at| at.octets()[3])),
         [9, 10, 11, 12, 13, 14]
     );
     assert_eq!("255.255.255.255/32".parse::<Subnet>().unwrap().addresses().count(), 0);
+
     let [wider, beside] = ["10.0.0.0/8", "10.1.0.16/29"].map(|other| other.parse().unwrap());
     assert!(subnet.overlaps(wider) && wider.overlaps(subnet) && !subnet.overlaps(beside));
+
     for wrong in ["10.1.0.0", "10.1.0.0/0", "10.1.0.0/33", "fd00::/64"] {
         assert!(wrong.parse::<Subnet>().is_err(), "{wrong}");
     }
@@ -125,12 +128,16 @@ fn the_names_of_containers_come_before_ours() {
 fn a_packet_stays_in_the_subnet_of_its_sender() {
     let mut switch = switch(holding(&[LINK]));
     assert_eq!(send(&mut switch, N1_BACK, STORE, ACK), [STORE]);
+
     for stranger in [STORE, N1_BACK, Ipv4Addr::new(10, 2, 0, 255)] {
         assert_eq!(send(&mut switch, N2_FRONT, stranger, ACK), [N2_FRONT], "it is turned back");
     }
     assert_eq!((switch.totals.turned_back, switch.totals.outside.len()), (3, 0));
+
+    // A broadcast reaches the sender's subnet, but the copy for n2 waits behind the cut.
     assert_eq!(send(&mut switch, N1_BACK, Ipv4Addr::BROADCAST, ACK), [STORE]);
     assert_eq!(send(&mut switch, N1_FRONT, Ipv4Addr::new(10, 1, 0, 255), ACK), [DRIVER]);
+
     switch.apply(NetworkPlan::default(), Instant::now());
     assert_eq!(Vec::from_iter(switch.ports.packets.iter().map(|(to, _)| *to)), [N2_FRONT]);
 }
@@ -138,9 +145,11 @@ fn a_packet_stays_in_the_subnet_of_its_sender() {
 #[test]
 fn the_gateway_of_a_container_knows_no_name() {
     let mut switch = switch(NetworkPlan::default());
+    // A UDP header with these ports, and a DNS header with these flags.
     let datagram = |flags: [u8; 2], ports: [u8; 4]| {
         [&ports[..], &[0, 20, 0, 0, 7, 7], &flags, &[0; 8]].concat()
     };
+
     let gateway = Ipv4Addr::new(10, 1, 0, 1);
     let question = datagram([1, 0], [0, 99, 0, 53]);
     let mut ask = |to, body: &[u8]| {
@@ -150,6 +159,8 @@ fn the_gateway_of_a_container_knows_no_name() {
         (reply.destination.port() == 99)
             .then(|| frame::no_such_name(&frame, &Packet::parse(&frame)?))?
     };
+
+    // The flags say that this is an answer, and that the name does not exist.
     let answer = datagram([0x85, 0x83], [0, 53, 0, 99]);
     assert_eq!(ask(gateway, &question), Some(frame::ip_frame(gateway, N1_FRONT, 17, &answer)));
     assert_eq!((ask(STORE, &question), ask(gateway, &question[..19])), (None, None));
@@ -164,6 +175,7 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
     assert!(send(&mut switch, CLIENTS_FRONT, N1_FRONT, ACK).is_empty());
     assert_eq!(send(&mut switch, PROBES_FRONT, N1_FRONT, ACK), [N1_FRONT]);
     assert_eq!(send(&mut switch, STORE, N1_BACK, ACK), [N1_BACK]);
+
     for (caller, callee) in [(DRIVER, N2_FRONT), (CLIENTS_FRONT, DRIVER)] {
         assert_eq!(send(&mut switch, caller, callee, SYN), [callee]);
         send(&mut switch, callee, caller, SYN | ACK);
@@ -173,6 +185,7 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
         Vec::from_iter(switch.client_connections().iter().map(|connection| connection.node)),
         [N2]
     );
+
     let applied = switch.apply(NetworkPlan::default(), Instant::now());
     assert_eq!(Vec::from_iter(applied.counters.into_keys()), [LINK, LINK.reversed()]);
 }
@@ -183,6 +196,8 @@ fn a_call_to_a_stopped_container_is_refused_but_not_across_a_cut() {
     switch.ports.stopped = Some(N2_FRONT);
     assert_eq!(send(&mut switch, N1_FRONT, N2_FRONT, SYN), [N1_FRONT]);
     assert!(send(&mut switch, N1_FRONT, N2_FRONT, ACK).is_empty());
+
+    // The refusal waits behind a cut of the way back, and arrives with the heal.
     switch.apply(holding(&[LINK.reversed()]), Instant::now());
     assert!(send(&mut switch, N1_FRONT, N2_FRONT, SYN).is_empty());
     switch.apply(NetworkPlan::default(), Instant::now());
@@ -280,6 +295,7 @@ fn large_writes_pass_between_containers_and_from_the_clients() {
     lab.start(IN_N2, N2_FRONT);
     let listener = lab.listen(IN_N2);
     lab.await_listener(N2_FRONT);
+
     let sent: Vec<u8> = (0..500_000_u32).flat_map(u32::to_ne_bytes).collect();
     for (host, address) in [(IN_N1, N1_FRONT), (CLIENTS, CLIENTS_FRONT)] {
         let mut caller = call(&lab.namespaces, host, N2_FRONT).unwrap();
@@ -294,8 +310,10 @@ fn large_writes_pass_between_containers_and_from_the_clients() {
         });
         assert!(received == sent);
     }
+
     let applied = lab.network.replace_plan(NetworkPlan::default()).unwrap();
     assert!(applied.counters[&LINK].forwarded_bytes >= sent.len() as u64);
+
     // TCP would resend a frame that is too large for the switch, but UDP does not.
     let one = lab.udp(IN_N1);
     let other = lab.udp(IN_N2);
@@ -312,9 +330,11 @@ fn nothing_crosses_a_cut_while_a_container_restarts() {
     let other = lab.udp(IN_N2);
     let _listeners = [IN_N1, IN_N2].map(|node| lab.listen(node));
     lab.await_listener(N1_FRONT);
+
     lab.network.replace_plan(holding(&[LINK, LINK.reversed()])).unwrap();
     let refused = || call(&lab.namespaces, CLIENTS, N2_FRONT).unwrap_err().kind();
     assert_eq!(refused(), ErrorKind::ConnectionRefused, "n2 is not running");
+
     for start in 1..=3 {
         if start > 1 {
             lab.namespaces.netlink(IN_N2).unwrap().delete(ETH0).unwrap();
@@ -324,11 +344,15 @@ fn nothing_crosses_a_cut_while_a_container_restarts() {
         other.send_to(b"back", (N1_FRONT, PORT)).unwrap();
         one.send_to(b"one", (N2_FRONT, PORT)).unwrap();
         one.send_to(b"all", (Ipv4Addr::new(10, 1, 0, 255), PORT)).unwrap();
+        // Each start adds three datagrams that wait.
         eventually(|| lab.network.totals().held == 3 * start);
     }
+
     other.set_nonblocking(true).unwrap();
     assert_eq!(other.recv(&mut [0; 8]).unwrap_err().kind(), ErrorKind::WouldBlock);
     other.set_nonblocking(false).unwrap();
+
+    // The heal delivers "one" and "all" from each of the three starts.
     lab.network.replace_plan(NetworkPlan::default()).unwrap();
     assert!((0..6).all(|_| other.recv(&mut [0; 8]).unwrap() == 3));
 }

@@ -74,6 +74,7 @@ impl Layout {
         let interface = |(&host, &part)| {
             (address(host), Interface { host, subnet: NUMBERED, port: port(host, part) })
         };
+
         let (nodes, mut other_hosts): (Vec<NodeId>, Vec<NodeId>) = (places.keys().copied())
             .filter(|host| places[host] == own)
             .partition(|host| self.places.contains_key(host));
@@ -81,6 +82,7 @@ impl Layout {
             nodes.iter().chain(&other_hosts).map(|host| (*host, host_name(*host))).collect();
         let all_names: Vec<_> =
             places.keys().map(|host| (address(*host), host_name(*host))).collect();
+
         other_hosts.push(SWITCH);
         let mut namespaces = Namespaces::empty(&nodes, &other_hosts)?;
         let table = Table {
@@ -90,6 +92,7 @@ impl Layout {
         };
         devices::connect(&namespaces, &table)?;
         namespaces.name_hosts(local_names, &all_names);
+
         if own == MAIN_PART {
             namespaces.share(PROBES, &table.nodes);
         }
@@ -202,6 +205,7 @@ impl PacketNetwork {
             }
             Request::Reception => reply.reception = self.reception(),
         }
+
         let switch = self.shared.switch();
         // A part reports only the links that it decides.
         reply.counters.retain(|(link, _)| switch.table.other_decider(*link).is_none());

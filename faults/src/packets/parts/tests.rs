@@ -36,6 +36,7 @@ fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
         let bytes = sockets[1].recv(&mut buffer).unwrap();
         buffer[..bytes].to_vec()
     };
+
     let mut sender = Trunk::new(&own, 1, socket()).unwrap();
     let first = sealed(&mut sender);
     let second = sealed(&mut sender);
@@ -49,14 +50,17 @@ fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
         receiver.open(&mut datagram, source, now).map(|(label, frame)| (label, frame.to_vec()))
     };
     assert_eq!(open(foreign), None);
+
     for place in 0..first.len() {
         let mut changed = first.clone();
         changed[place] ^= 1;
         assert_eq!((open(changed), open(first[..place].to_vec())), (None, None), "{place}");
     }
+
     let wanted = Some((label, b"a secret frame".to_vec()));
     assert_eq!([open(second.clone()), open(first.clone())], [wanted.clone(), wanted]);
     assert_eq!([open(second), open(first.clone())], [None, None]);
+
     let reception = receiver.reception(now);
     assert_eq!(reception.dropped, 3 + 2 * first.len() as u64);
     assert_eq!(reception.silences, [(0, None), (1, Some(Duration::ZERO))]);
@@ -100,6 +104,7 @@ async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
         let link = Link::new(N2, N1);
         let mut caller = call(&parts[0], N1, address(N2)).unwrap();
         let (mut callee, _) = listener.accept().unwrap();
+
         let sent = vec![7; 20_000];
         callee.write_all(&sent).unwrap();
         let mut received = vec![0; sent.len()];
@@ -111,6 +116,7 @@ async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
         assert!(before.forwarded_bytes >= 20_000, "{before:?}");
         callee.write_all(b"held").unwrap();
         eventually(|| main.traffic().links[&link].iter().any(|bucket| bucket.held > 0));
+
         let grown =
             main.apply(NetworkPlan::default()).await.unwrap().counters[&link].since(&before);
         assert_eq!((grown.forwarded_bytes, main.totals().held > 0), (0, true));

@@ -179,16 +179,20 @@ impl Trunk {
         if !is_for_us {
             return None;
         }
+
         let peer = self.peers.get_mut(&u16::from_be_bytes([sender_high, sender_low]))?;
         let nonce = Nonce::assume_unique_for_key(nonce);
         let text = self.cipher.open_in_place(nonce, Aad::empty(), sealed).ok()?;
         if !peer.is_new(u64::from_be_bytes(number)) {
             return None;
         }
+
+        // A peer that is heard for the first time is greeted at once.
         let is_first_contact = peer.heard.replace(now).is_none();
         if is_first_contact {
             self.next_greeting = now;
         }
+
         peer.addresses.clear();
         peer.addresses.push(source);
         let (label, frame) = text.split_first_chunk()?;

@@ -247,6 +247,7 @@ impl<P: Ports> Switch<P> {
         if self.lanes.get(&(link, None)).is_some_and(|lane| lane.is_held) {
             return self.admit(link, packet, frame, now);
         }
+
         // A disturbance calls `parcel` only to keep the packet for later, which tells a delay from
         // a loss.
         let is_delayed = Cell::new(false);
@@ -260,12 +261,14 @@ impl<P: Ports> Switch<P> {
                 held: None,
             }
         };
+
         match self.disturbances.intercept(link, packet, parcel) {
             Some(Interception::Held) => return self.monitor.hold(link),
             Some(Interception::Overflow) => return self.overflow(link, frame),
             Some(Interception::Reset) => return self.reset_connection(link, packet, frame),
             None => {}
         }
+
         let copies = self.disturbances.copies(link, now, parcel);
         if copies == 0 && !is_delayed.get() {
             self.monitor.leave(link, frame, Fate::Dropped("packet loss"));
@@ -288,12 +291,14 @@ impl<P: Ports> Switch<P> {
         if packet.is_call() && !self.accepts_call(link, packet, frame) {
             return;
         }
+
         let tracked = self.connections.sent(link, packet);
         let connection = tracked.map(|tracked| tracked.id);
         if tracked.is_some_and(|tracked| tracked.is_reset) {
             self.monitor.leave(link, frame, Fate::Dropped("its connection was reset"));
             return self.answer_with_reset(packet);
         }
+
         let counters = self.counters.entry(link).or_default();
         counters.read_bytes += packet.payload_bytes;
         // The lane of a single connection takes precedence over that of its link.
@@ -303,12 +308,14 @@ impl<P: Ports> Switch<P> {
         let Some(lane) = lane.filter(|lane| lane.is_blocking()) else {
             return self.deliver(link, packet, frame, Fate::Delivered);
         };
+
         if lane.is_held {
             counters.held_bytes += packet.payload_bytes;
             counters.hung += u64::from(packet.is_call());
             self.totals.held += 1;
             self.monitor.hold(link);
         }
+
         let held = lane.is_held.then_some(now);
         let parcel =
             PacketInFlight { link, packet: *packet, connection, frame: frame.to_vec(), held };
@@ -367,6 +374,7 @@ impl<P: Ports> Switch<P> {
             self.ports.send(packet.receiver, &call);
             return;
         }
+
         match self.ports.send(packet.receiver, frame) {
             Sent::Delivered => self.totals.delivered += 1,
             Sent::NoRoom => return self.overflow(link, frame),
@@ -378,6 +386,7 @@ impl<P: Ports> Switch<P> {
                 return self.refuse_for_receiver(packet, self.monitor.now);
             }
         }
+
         self.monitor.leave(link, frame, fate);
         self.connections.delivered(packet);
         let counters = self.counters(link);

@@ -84,6 +84,7 @@ fn a_held_link_delivers_nothing_and_then_everything_in_order() {
     lab.udp(N1, address(N3), 5, 10);
     lab.wait(60_000);
     assert_eq!(lab.arrived(), [(N1, 4), (N3, 5)]);
+
     let held = lab.rule(LinkRule::default()).since(&before);
     assert_eq!((held.read_bytes, held.waiting_bytes, held.forwarded_bytes), (30, 30, 0));
     assert_eq!(lab.arrived(), [(N2, 1), (N2, 2), (N2, 3)]);
@@ -110,9 +111,11 @@ fn a_cut_resets_both_ends_and_loses_what_was_held() {
     lab.tcp(LINK, 7, ACK, b"lost");
     lab.udp(N1, address(N2), 9, 1);
     lab.rule(LinkRule::default());
+
     let resets = lab.switch.ports.drain(..).map(|(to, packet)| (to, packet.segment.unwrap()));
     let reset = |sequence| Segment { sequence, acknowledged: 0, flags: RST };
     assert_eq!(Vec::from_iter(resets), [(N2, reset(100)), (N1, reset(200))]);
+
     lab.tcp(LINK, 7, ACK, b"late");
     assert_eq!(lab.arrived(), [(N1, 7)], "the sender gets another reset");
     lab.connect(LINK.reversed(), 7);
@@ -138,6 +141,7 @@ fn a_call_is_left_unanswered_or_refused() {
     lab.tcp(LINK.reversed(), 2, SYN, &[]);
     assert_eq!(lab.rule(LinkRule::accepting(AcceptPolicy::Refuse)).unanswered, 1);
     assert_eq!(lab.arrived(), [], "a connection needs both directions");
+
     lab.tcp(LINK, 3, SYN, &[]);
     lab.tcp(LINK.reversed(), 4, SYN, &[]);
     let flags = lab.switch.ports.iter().map(|(to, packet)| (*to, packet.segment.unwrap().flags));
@@ -153,10 +157,12 @@ fn a_slow_link_delays_and_limits_the_rate() {
     lab.rule(LinkRule { pace, ..LinkRule::delayed(Duration::from_millis(20)) });
     (1..=3).for_each(|number| lab.udp(N1, address(N2), number, 100));
     assert_eq!(lab.switch.next_due(lab.now), Some(lab.now + Duration::from_millis(120)));
+
     lab.wait(219);
     assert_eq!(lab.arrived(), [(N2, 1)]);
     lab.wait(1);
     assert_eq!(lab.arrived(), [(N2, 2)]);
+
     assert_eq!(lab.rule(LinkRule::default()).slowed, 2);
     assert_eq!(lab.arrived(), [(N2, 3)]);
 }
@@ -188,12 +194,14 @@ fn a_flapping_link_holds_in_turns() {
     let flap =
         Some(FlapPeriod { held: Duration::from_millis(30), free: Duration::from_millis(70) });
     lab.rule(LinkRule { flap, ..LinkRule::hold(Heal::Deliver) });
+
     let mut arrivals = Vec::new();
     for number in 0..13 {
         lab.udp(N1, address(N2), number, 1);
         lab.wait(10);
         arrivals.push(lab.arrived().len());
     }
+
     assert_eq!(arrivals, [0, 0, 3, 1, 1, 1, 1, 1, 1, 1, 0, 0, 3]);
     assert_eq!(lab.rule(LinkRule::default()).flaps, 2);
 }
@@ -207,10 +215,13 @@ fn one_connection_of_a_client_can_be_held() {
     let rule = ClientRule { inward: LinkRule::hold(Heal::Deliver), outward: LinkRule::default() };
     lab.switch
         .apply(NetworkPlan { connections: [(id, rule)].into(), ..NetworkPlan::default() }, lab.now);
+
     (1..=2).for_each(|port| lab.tcp(link, port, ACK, b"ask"));
     assert_eq!(lab.arrived(), [(N1, 2)]);
+
     let applied = lab.switch.apply(NetworkPlan::default(), lab.now);
     assert_eq!((applied.clients[&N1].inward.held_bytes, lab.arrived()), (3, vec![(N1, 1)]));
+
     lab.tcp(link, 1, FIN | ACK, &[]);
     lab.tcp(link.reversed(), 1, FIN | ACK, &[]);
     assert_eq!(lab.switch.client_connections().len(), 1);
@@ -222,6 +233,7 @@ fn a_multicast_follows_the_rule_of_each_link_and_nothing_leaves() {
     lab.rule(LinkRule::hold(Heal::Cut));
     lab.udp(N1, Ipv4Addr::new(239, 1, 2, 3), 1, 1);
     assert_eq!(lab.arrived(), [(N3, 1)]);
+
     lab.udp(N1, Ipv4Addr::new(192, 0, 2, 1), 2, 1);
     lab.udp(N1, address(NodeId(4)), 3, 1);
     assert_eq!(lab.arrived(), [(N1, 0), (N1, 0)], "only the sender is answered");
@@ -240,14 +252,18 @@ fn disturbances_do_what_they_count() {
         }
         lab.wait(20);
         let counts = lab.switch.disturbances.end(1)[&LINK];
+        // About a tenth of the packets are affected.
         assert!(counts.sent == 1000 && (50..130).contains(&counts.affected), "{counts:?}");
         let numbers: Vec<u16> = lab.arrived().into_iter().map(|(_, number)| number).collect();
         (numbers, counts.affected as usize)
     };
+
     let (arrived, lost) = disturbed(Disturbance::Lose);
     assert!(arrived.len() == 1000 - lost && arrived.is_sorted());
+
     let (arrived, repeated) = disturbed(Disturbance::Repeat);
     assert!(arrived.len() == 1000 + repeated && arrived.is_sorted());
+
     let (arrived, passed) = disturbed(Disturbance::Reorder(Duration::from_millis(20)));
     let late =
         (0..arrived.len()).filter(|&at| arrived[..at].iter().any(|earlier| *earlier > arrived[at]));
@@ -260,10 +276,12 @@ fn a_cut_or_damaged_frame_is_never_a_panic() {
     let whole = frame::tcp(from, to, Segment { sequence: 1, acknowledged: 1, flags: SYN }, b"data");
     let mut lab = Lab::new();
     let mut random = Random::new(1, 0);
+
     for length in 0..whole.len() {
         lab.switch.receive(address(N1), &whole[..length], lab.now);
     }
     assert_eq!(lab.arrived(), []);
+
     for _ in 0..20_000 {
         let mut frame = whole.clone();
         frame[random.below(whole.len() as u64) as usize] = random.draw() as u8;
@@ -279,6 +297,7 @@ fn a_capture_has_each_packet_once_with_its_fate() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let capture = Capture::start(file.reopen().unwrap(), &lab.switch.table, 1 << 20);
     lab.switch.monitor.capture = Some(capture.unwrap());
+
     lab.udp(N1, address(N2), 1, 10);
     for (number, heal) in [(2, Heal::Deliver), (3, Heal::Cut)] {
         lab.rule(LinkRule::hold(heal));
@@ -286,6 +305,7 @@ fn a_capture_has_each_packet_once_with_its_fate() {
         lab.wait(100);
         lab.rule(LinkRule::default());
     }
+
     lab.switch.disturbances.begin(
         1,
         &[LINK],
@@ -297,6 +317,7 @@ fn a_capture_has_each_packet_once_with_its_fate() {
     lab.wait(10);
     lab.switch.disturbances.begin(1, &[LINK], Disturbance::Lose, 100, 1);
     lab.udp(N1, address(N2), 5, 10);
+
     lab.switch.monitor.capture.take().unwrap().finish().unwrap();
     let bytes = std::fs::read(file.path()).unwrap();
     let fates: Vec<_> = packets(&bytes).into_iter().map(|(fate, ip)| (fate, ip[21])).collect();
@@ -304,6 +325,8 @@ fn a_capture_has_each_packet_once_with_its_fate() {
         fates,
         [("delivered", 1), ("held", 2), ("dropped", 3), ("delivered", 4), ("dropped", 5)]
     );
+
+    // A bucket lasts 10 ms. Each packet has 38 bytes with its headers.
     let buckets = &lab.switch.monitor.traffic.links[&LINK];
     let counts =
         [0, 10, 20, 21].map(|at| (buckets[at].bytes, buckets[at].held, buckets[at].dropped));
@@ -327,6 +350,7 @@ fn one_connection_hangs_in_both_directions_while_another_goes_on() {
     lab.tcp(LINK, 8, ACK, b"free");
     lab.wait(60_000);
     assert_eq!(lab.arrived(), [(N2, 8)]);
+
     let counts = lab.switch.disturbances.end(1)[&LINK];
     assert_eq!((counts.affected, counts.sent), (1, 6));
     lab.wait(0);
@@ -338,6 +362,7 @@ fn one_connection_is_reset_once_while_another_goes_on() {
     let mut lab = lab_with_picked_connection(Disturbance::ResetConnection);
     assert!(lab.switch.ports.iter().all(|(_, packet)| packet.has(RST)));
     assert_eq!(BTreeSet::from_iter(lab.arrived()), [(N1, 7), (N2, 7)].into());
+
     lab.connect(LINK, 7);
     lab.tcp(LINK, 7, ACK, b"new");
     lab.tcp(LINK, 8, ACK, b"free");

@@ -39,20 +39,24 @@ impl Schedule {
         // The end is free of faults for 5% of the work phase or a second, but for no more than a quarter of it.
         let quiet_end = Duration::from_secs(1).max(work / 20).min(work / 4);
         let last_heal = work.saturating_sub(quiet_end);
+
         let mut unplayed: BTreeSet<&str> = settings.classes.iter().map(String::as_str).collect();
         let mut start = whole_milliseconds(Duration::from_millis(500).min(work / 30));
         let mut entries = Vec::<Entry>::new();
         let mut skipped_in_a_row = 0;
+
         for round in rounds.iter().cycle() {
             let mut schedule = round.schedule.clone();
             let time_left = last_heal.saturating_sub(start);
             let has_new_class = schedule.classes().iter().any(|class| unplayed.contains(class));
+            // A new class gets an equal share of the time that is left.
             if has_new_class && let [entry] = &mut schedule.entries[..] {
                 let time_for_heals = unplayed.iter().map(|class| heal_time(class)).sum();
                 let time_per_class =
                     time_left.saturating_sub(time_for_heals) / unplayed.len() as u32;
                 entry.shorten(time_per_class.max(SHORTEST_FAULT));
             }
+
             let ends =
                 schedule.entries.iter().map(|entry| entry.latest_end() + heal_time(&entry.fault));
             let length = ends.max().unwrap_or_default();
@@ -67,6 +71,7 @@ impl Schedule {
                 }
                 continue;
             }
+
             unplayed.retain(|class| !schedule.classes().contains(class));
             let last_id = entries.last().map_or(0, |entry| entry.id);
             schedule.renumber(last_id);
@@ -78,6 +83,7 @@ impl Schedule {
             }
             skipped_in_a_row = 0;
         }
+
         entries.sort_by_key(|entry| entry.trigger.earliest());
         number_in_order(&mut entries);
         Self { entries }

@@ -103,6 +103,7 @@ impl Repeats {
         if state.effective.contains(&entry.fault) {
             return None;
         }
+
         let tried = state.tried.entry(entry.fault.clone()).or_default();
         tried.extend(&receipt.nodes);
         if let Target::Node(node) = entry.target {
@@ -110,11 +111,13 @@ impl Repeats {
             tried.insert(node);
         }
         let target = self.aim(entry, tried, leader);
+
         // JSON readers that use doubles keep only 53 bits of an integer.
         let seed = Random::new(entry.seed, REPEAT_STREAM).draw() >> 11;
         let attempt = Entry { id: state.next_id, target, same_as: None, seed, ..entry.clone() };
         let longer_duration = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
         let not_before = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
+
         // Prefer a longer attempt, then one of the same length, and only then skip other faults.
         let (next, span) = self
             .earliest(
@@ -124,6 +127,7 @@ impl Repeats {
             )
             .or_else(|| self.earliest(&state.timeline, &attempt, not_before))
             .or_else(|| self.make_room(&mut state, &attempt, not_before))?;
+
         state.timeline.add(span);
         state.next_id += 1;
         Some(next)
@@ -182,14 +186,17 @@ impl Repeats {
         {
             return None;
         }
+
         let is_spare = |fault: &PlannedFault| {
             !fault.is_linked && state.effective.contains(fault.span.fault.name())
         };
         let spare: Vec<PlannedFault> = later().filter(is_spare).collect();
+
         // Find a place as if all spare faults were gone, and then skip only those that overlap it.
         let mut timeline = state.timeline.clone();
         spare.iter().for_each(|fault| timeline.remove(fault.span_id));
         let (next, span) = self.earliest(&timeline, attempt, from)?;
+
         *replacements += 1;
         let overlaps =
             |fault: &&PlannedFault| fault.span.start < span.end && span.start < fault.span.end;

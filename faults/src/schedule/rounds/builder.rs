@@ -82,6 +82,7 @@ impl<'a> RoundBuilder<'a> {
         if awaits_new_leader {
             self.unseat_leader(Trigger::At { time: Duration::ZERO });
         }
+
         let first_step = self.entries.len();
         for step in recipe.steps {
             let After(soonest, latest) = step.when;
@@ -95,6 +96,7 @@ impl<'a> RoundBuilder<'a> {
                 }
                 Some(earlier) => Trigger::At { time: expected_end(earlier) + delay },
             };
+
             let Some(mut entry) = self.step_entry(step, trigger) else { return };
             entry.same_as = step.same_as.map(|earlier| self.entries[first_step + earlier].id);
             let holds_messages =
@@ -110,6 +112,7 @@ impl<'a> RoundBuilder<'a> {
             }
             self.entries.push(entry);
         }
+
         // End-of-schedule recipes get no background delays. Delays could trigger an election, which would repair what
         // the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
@@ -177,6 +180,7 @@ impl<'a> RoundBuilder<'a> {
         let delay_ms = 30 + self.random.below(if may_overlap { 71 } else { 37 });
         // An election takes a timeout, and some messages one after the other.
         let election = ms(600 + 5 * delay_ms);
+
         let mut trigger = Trigger::At { time: ms(200) };
         for _ in 0..leaders {
             let Some(fault) = self.unseating(trigger, /* may_kill */ may_overlap) else { break };
@@ -185,15 +189,18 @@ impl<'a> RoundBuilder<'a> {
             // A fault that waits for a new leader mostly begins early, and must not end early too.
             let head_start = (start - trigger.earliest()) / 5;
             self.add_unless_active(Entry { duration: end - start + head_start, ..fault });
+
             if !may_overlap {
                 // If scaling makes this gap too short for the heal, the budget ends the round here.
                 trigger = Trigger::At { time: end + ms(300) };
                 continue;
             }
+
             if self.random.chance(20) {
                 let time = self.random.between(start, end);
                 self.interrupt_follower(Trigger::At { time });
             }
+
             let latest = end - self.random.between(UNSCALED, ms(100));
             trigger = if self.random.chance(50) {
                 let after = self.random.between(Duration::ZERO, ms(5 * delay_ms));
@@ -202,6 +209,7 @@ impl<'a> RoundBuilder<'a> {
                 Trigger::At { time: latest }
             };
         }
+
         self.add_delays(delay_ms);
     }
 
@@ -243,6 +251,7 @@ impl<'a> RoundBuilder<'a> {
             let draft = Draft { target, shape, heal, duration, load, how: how.clone() };
             target == Target::Leader && fault.replaces_leader(&draft) && !restarts_nodes(fault)
         });
+
         let round_end = self.entries.iter().map(expected_end).max().unwrap_or_default();
         for fault in self.settings.faults().unwrap_or_default() {
             let entry = if fault.pairs_with_isolation() && deposes_leader {
@@ -257,6 +266,7 @@ impl<'a> RoundBuilder<'a> {
             } else {
                 None
             };
+
             let is_new =
                 |entry: &Entry| self.entries.iter().all(|other| other.fault != entry.fault);
             self.entries.extend(entry.filter(is_new));
@@ -404,6 +414,7 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
     let scale = |time: Duration| {
         whole_milliseconds(time.min(UNSCALED) + time.saturating_sub(UNSCALED).mul_f64(factor))
     };
+
     for entry in &mut schedule.entries {
         entry.duration = scale(entry.duration);
         entry.trigger = match entry.trigger {
@@ -413,6 +424,7 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
                 Trigger::OnLeaderChange { armed, after, latest }
             }
         };
+
         let mut scaled = entry.clone();
         let fault = registry::by_name(&entry.fault);
         for (name, option) in scaled.how.as_object_mut().into_iter().flatten() {

@@ -116,6 +116,7 @@ impl Round {
             is_leaderless: options.is_leaderless || settings.nodes == 1,
             ..*options
         };
+
         let stream =
             if options.skips_opening { STREAM_WITHOUT_OPENING } else { STREAM_WITH_OPENING };
         let mut random = Random::new(settings.seed, stream);
@@ -126,6 +127,7 @@ impl Round {
             let others = rounds.split_off(opening);
             rounds.extend(shards::interleave(others, settings, options));
         }
+
         // A single node serves nothing during most faults, so each round begins with a rest.
         if settings.nodes == 1 {
             for round in &mut rounds {
@@ -135,6 +137,7 @@ impl Round {
                 }
             }
         }
+
         rounds.retain(|round| !round.length().is_zero() && round.length() <= settings.work);
         Ok(rounds)
     }
@@ -232,9 +235,11 @@ impl RoundKind {
                 ("succession", 1)
             }
         };
+
         if !options.skips_opening {
             builder.add_companions();
         }
+
         let mut round = builder.finish(name, options.election.unwrap_or(USUAL_ELECTION));
         budget::trim(&mut round.schedule.entries, settings);
         (round.schedule.entries.len() >= least_entries).then_some(round)
@@ -257,6 +262,7 @@ fn add_batches(
         random.shuffle(&mut kinds);
         // The kinds that win their draw come first, because `false` sorts before `true`.
         kinds.sort_by_cached_key(|kind| !random.chance(kind.early_percent(options)));
+
         for kind in &kinds {
             let Some(round) = kind.draw(settings, options, random) else { continue };
             let is_failover_due =
@@ -267,6 +273,8 @@ fn add_batches(
             total_length += round.length();
             rounds.push(round);
         }
+
+        // No kind of round fits, so another batch would add nothing either.
         if rounds.len() == count_before {
             break;
         }

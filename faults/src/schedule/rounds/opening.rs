@@ -65,6 +65,7 @@ pub(super) fn draw(
         // The first criterion that differs decides. Ties keep their shuffled order.
         std::cmp::Reverse((early, value))
     });
+
     let mut rounds = Vec::new();
     for fault in classes {
         if let Some(step) = FAILOVERS.iter().find(|step| step.fault == fault.name()) {
@@ -80,6 +81,7 @@ pub(super) fn draw(
             rounds.push(builder.finish(Round::FOLLOWER_CUT, USUAL_ELECTION));
         }
     }
+
     // A single node also rests before each round, for twice the length of the round.
     let longest = settings.work / if settings.nodes == 1 { 6 } else { 2 };
     for entry in rounds.iter_mut().flat_map(|round| &mut round.schedule.entries) {

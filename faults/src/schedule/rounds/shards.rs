@@ -150,12 +150,14 @@ pub(super) fn interleave(
             && entry.target.size(settings.nodes) > 1
     };
     others.retain(|round| !round.schedule.entries.iter().any(removes_several));
+
     let is_possible = |recipe: &&'static Recipe| {
         let needs_other_nodes = recipe.steps.iter().any(|step| step.how == FROM_OTHER_NODES);
         recipe.is_possible(|class| settings.has(class))
             && RoundKind::Recipe(recipe).fits(settings, options)
             && (settings.nodes > REPLICAS || !needs_other_nodes)
     };
+
     let mut random = Random::new(settings.seed, SHARD_STREAM);
     let mut rounds = Vec::new();
     let mut queued_recipes = Vec::new();
@@ -188,6 +190,7 @@ mod tests {
                 let round = drawn.iter().find(|round| round.name == recipe.name).unwrap();
                 assert_eq!(round.schedule.entries.len(), recipe.steps.len(), "{round:?}");
             }
+
             let entries = drawn.iter().flat_map(|round| &round.schedule.entries);
             let sizes = entries.filter(|entry| entry.fault == "membership");
             assert_eq!(sizes.map(|entry| entry.target.size(nodes)).max(), Some(1));

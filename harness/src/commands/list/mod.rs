@@ -18,6 +18,7 @@ use std::path::Path;
 pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {
     let rows = rows(args.what, &args.results)?;
     let style = Style::stdout();
+
     match groups::of(args.what) {
         None => terminal::to_stdout(&listing::render(&rows, &style))?,
         Some(groups) if std::io::stdout().is_terminal() => {

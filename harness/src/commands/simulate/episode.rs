@@ -45,6 +45,7 @@ fn proof(
             0 => format!("The episode fails without any of its {of} actions"),
             kept => format!("The episode fails with {kept} of its {of} actions"),
         };
+
         let mut lines = actions.clone();
         if actions.is_empty() {
             lines.push("Messages can still be lost or late, and syncs can be slow.".to_owned());

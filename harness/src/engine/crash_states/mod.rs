@@ -57,6 +57,7 @@ pub(super) async fn try_during(
     if !is_wanted(run.plan) || nodes.is_empty() {
         return work.await;
     }
+
     let cancellation = Cancellation(Arc::default());
     let records = Arc::new(crash_states::start(run.folder)?);
     let settings = trial_settings(run, &cancellation);
@@ -74,6 +75,7 @@ pub(super) async fn try_during(
     let folder = run.folder.clone();
     let is_embedded = run.host.is_test();
     let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
+
     // The search runs on its own thread, and takes a new sandbox after each confirmed failure.
     let search = run.deployment.spawn_blocking(move |live| {
         let root = std::path::absolute(folder.root())?;
@@ -84,12 +86,14 @@ pub(super) async fn try_during(
         let spare_sandboxes = (1..failure_limit).map(new_sandbox);
         live.tested_system().own_classes().sync_scope(|| search.run(&nodes, spare_sandboxes))
     });
+
     let failed =
         async { stage_receiver.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
     let ending = tokio::select! {
         ending = work => ending,
         true = failed, if run.options.fail_fast => Ok(EndReason::Violated),
     };
+
     // A failure that is being confirmed gets some more time, unless a signal arrives.
     if ending == Ok(EndReason::Complete) {
         let decided = stage_receiver.wait_for(|stage| *stage != SearchStage::Confirming);
@@ -98,11 +102,13 @@ pub(super) async fn try_during(
             () = run.signals.reached(1) => {}
         }
     }
+
     // This ends the search.
     drop(cancellation);
     if let Err(error) = search.await.unwrap_or_else(|panic| Err(panic.into())) {
         records.append(&StateRecord::GivenUp { why: error.to_string() });
     }
+
     suggest_restart(run, first_end.get());
     match records.failure() {
         Some(why) => Err(Failure::environment(format!("the run folder cannot be written: {why}"))),

@@ -175,8 +175,10 @@ impl Past {
         if self.forgotten.contains(&None) {
             return None;
         }
+
         let mut keys = BTreeSet::from_iter(self.keys.keys().cloned());
         let needs_all_keys = keys.contains(&None) || reads.iter().any(|read| read.key.is_none());
+        // If the history cannot be split by key, none of it may be missing.
         if needs_all_keys {
             if !self.forgotten.is_empty() {
                 return None;
@@ -187,6 +189,7 @@ impl Past {
             self.sample_reads(&mut reads, time, properties, random);
             keys = reads.iter().map(|read| read.key.clone()).collect();
         }
+
         let mut events = Vec::from_iter(keys.iter().flat_map(|key| self.events_until(key, time)));
         events.sort_by_key(|event| event.index);
         let events = events.into_iter().cloned().collect();
@@ -234,15 +237,20 @@ mod tests {
                 "f": "write", "key": key, "value": 1});
             format!("{event}\n")
         };
+
         let text = String::from_iter((0..99).map(line));
         let mut past = Past::new(Some(Properties::DEFAULT));
         text.as_bytes().chunks(50).for_each(|mut part| past.follow(&mut part).unwrap());
+
         let at = |time| {
             let reads =
                 (0..50).map(|key| Invocation::on_key("read", format!("k{key}"), Value::Null));
             past.expectation(Nanos(time), reads.collect(), &mut Random::new(1, 1)).unwrap()
         };
+
+        // Only the events up to the time of the state are known.
         assert_eq!(Vec::from_iter(at(2).events.iter().map(|event| event.index)), [0, 1, 2]);
+
         let keys = Vec::from_iter(at(61).reads.into_iter().filter_map(|read| read.key));
         assert_eq!(keys[..RECENT_KEYS], ["k30", "k29", "k28", "k27", "k26"]);
         assert_eq!(at(61).events.len(), 2 * (RECENT_KEYS + OTHER_KEYS));
@@ -250,6 +258,7 @@ mod tests {
 
     #[test]
     fn no_state_counts_that_a_fault_has_tampered_with() {
+        // The columns: a state during the fault, one from before it, and one after it.
         for (class, expected) in [
             ("kill", [true, true, true]),
             ("membership", [false, true, true]),
@@ -257,6 +266,7 @@ mod tests {
             ("bit-flip", [false, false, false]),
         ] {
             let mut past = Past::new(None);
+
             let mut after = |time: u64, phase: &str, state| {
                 let event = json!({"index": time, "time": time, "process": "nemesis",
                     "type": "info", "f": class, "value": {"phase": phase, "nodes": ["n2"]}});
@@ -269,6 +279,7 @@ mod tests {
                 expected,
                 "{class}"
             );
+
             let counts = [1, 3].map(|time| past.replacements(NodeId(2), Nanos(time)));
             assert_eq!(counts, [0, usize::from(class == "membership")]);
             assert_eq!(past.is_undisturbed(NodeId(2), Nanos(3)), class == "kill");

@@ -147,10 +147,12 @@ impl<'a> Search<'a> {
         let mut history = BufReader::new(File::open(folder.history())?);
         // The first line is the header.
         history.skip_until(b'\n')?;
+
         // The start of the run on the disks' clock is the difference of two clocks. A delay between the two readings
         // makes it too large, so the least of many samples counts.
         let origins =
             (0..64).map(|_| settings.recorder.now()).map(|now| ring::machine_time() - now.0);
+
         Ok(Self {
             settings,
             sandbox,
@@ -214,6 +216,7 @@ impl<'a> Search<'a> {
     fn take_turns(&mut self, nodes: &mut Vec<NodeId>) -> Result<()> {
         let seed = self.random.draw();
         self.tell_all(nodes, &StateCommand::Start(seed))?;
+
         // No moment is repeated until all nodes in a row have had nothing new.
         let mut empty_turns = 0;
         let mut tried_syncs = TriedSyncs::default();
@@ -226,6 +229,7 @@ impl<'a> Search<'a> {
             let command = if wants_new_moment { StateCommand::NextNew } else { StateCommand::Next };
             let mut rest = if wants_new_moment { Duration::ZERO } else { PAUSE };
             empty_turns += 1;
+
             if let Some(case) = self.next_case(node, command)? {
                 empty_turns = 0;
                 self.tell_all(nodes, &StateCommand::Tried(case.state.moment.clone()))?;
@@ -240,6 +244,7 @@ impl<'a> Search<'a> {
                 self.try_snapshot(case, is_brief)?;
                 rest = if is_single_node { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
+
             if self.vain_snapshots.get(&node).is_some_and(|count| *count >= VAIN_LIMIT) {
                 let why = format!(
                     "{node} did not pass on any state of {VAIN_LIMIT} crash points in a row"
@@ -249,6 +254,7 @@ impl<'a> Search<'a> {
                 // The rotation has put this node last.
                 nodes.pop();
             }
+
             self.rest(rest);
             self.try_first_start()?;
         }
@@ -261,6 +267,7 @@ impl<'a> Search<'a> {
         if self.is_over() {
             return Ok(());
         }
+
         let began = Instant::now();
         // A baseline shows that the server can run in the sandbox.
         let due = self.first_start.take_if(|progress| {
@@ -270,12 +277,14 @@ impl<'a> Search<'a> {
         let Some(mut case) = self.next_case(progress.node, StateCommand::NextOfFirstStart)? else {
             return Ok(());
         };
+
         case.state.form = CrashState::WHOLE;
         let mut patience = self.first_patience(progress.node);
         if !progress.has_passed {
             // On the earliest states, the server repeats its whole initialisation.
             patience.limit = full_limit(&self.settings.plan);
         }
+
         match self.attempt(&mut case, patience)? {
             Some(TrialResult::Started) => {
                 progress.has_passed = true;
@@ -297,6 +306,7 @@ impl<'a> Search<'a> {
             }
             _ => {}
         }
+
         progress.next_trial = Instant::now() + began.elapsed() * FIRST_START_PAUSE_FACTOR;
         self.first_start = Some(progress);
         Ok(())
@@ -318,9 +328,11 @@ impl<'a> Search<'a> {
             return Ok(None);
         };
         let time = Nanos((time.as_nanos() as u64).saturating_sub(self.origin_ns));
+
         // The history is read afterwards, so it has the start of every fault that has changed the command.
         let mut spec = self.sandbox.spec(node)?;
         self.past.follow(&mut self.history)?;
+
         // The member may have been replaced since the snapshot, and the server must start as the one that it was then.
         let replacements_then = self.past.replacements(node, time);
         let replacements_now = self.past.replacements(node, self.settings.recorder.now());
@@ -331,6 +343,7 @@ impl<'a> Search<'a> {
             return Ok(None);
         };
         spec.incarnation = incarnation;
+
         self.baselines.retain(|node, case| self.past.is_undisturbed(*node, case.state.time));
         let reads = self.final_reads();
         let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
@@ -362,6 +375,7 @@ impl<'a> Search<'a> {
         let node = case.state.node;
         let mut passed = None;
         let mut failed = None;
+
         let only_synced = 0;
         let extremes = if is_brief {
             [CrashState::WHOLE, only_synced]
@@ -373,6 +387,7 @@ impl<'a> Search<'a> {
             if passed.is_some() && (is_brief || failed.is_some()) {
                 break;
             }
+
             case.state.form = form;
             let patience = self.first_patience(node);
             let began = Instant::now();
@@ -381,6 +396,7 @@ impl<'a> Search<'a> {
             if result.is_some() && self.is_over() {
                 result = None;
             }
+
             match result {
                 // Nothing is unsynced, so there is only the first state.
                 None if is_brief && form == CrashState::WHOLE && !self.is_over() => {}
@@ -401,6 +417,7 @@ impl<'a> Search<'a> {
                 }
             }
         }
+
         let Some((case, failure, took)) = failed else { return Ok(()) };
         self.decide(case, failure, took, passed)
     }
@@ -432,17 +449,20 @@ impl<'a> Search<'a> {
             TrialResult::Unconfirmed(_) if case.doubt.is_some() => self.failures.push(failure),
             _ => {}
         }
+
         if let (TrialResult::Invalid(_) | TrialResult::Unconfirmed(_), Some(end)) =
             (&result, case.end)
         {
             self.links.first_end.get_or_init(|| end);
         }
+
         let has_ended = matches!(&result, TrialResult::Invalid(failure) if failure.kind == StateFailureKind::Exit);
         self.record(&case, result);
         if has_ended {
             // Without this record, `retest` only replays the run.
             let _ = self.keep_restart(&case, took);
         }
+
         self.links.stage.send_replace(if is_confirmed {
             SearchStage::Failed
         } else {
@@ -504,6 +524,7 @@ impl<'a> Search<'a> {
         let rest = self.confirmation_rest(failure, took);
         let patience = Patience { limit: full_limit(&self.settings.plan), rest };
         let first_doubt = case.doubt.take();
+
         // A server that the sandbox has never let run shows nothing by a crash.
         let can_run = first_doubt.is_none() || !self.baselines.is_empty();
         let has_crashed = can_run && case.end.is_some_and(|end| end.kind == ExitKind::Crash);
@@ -512,6 +533,7 @@ impl<'a> Search<'a> {
             let why = first_doubt.as_deref().unwrap_or(why);
             Ok(if has_crashed { failure.unconfirmed(why) } else { failure.doubted(why) })
         };
+
         if !self.control_passes(passed, patience)? {
             return unconfirmed("no other state of that crash point passed");
         }
@@ -519,6 +541,7 @@ impl<'a> Search<'a> {
         if !self.control_passes(baseline, patience)? {
             return unconfirmed("a state that had passed fails too");
         }
+
         match self.attempt(case, patience)? {
             Some(TrialResult::Invalid(again)) if again.kind == failure.kind => {
                 Ok(match &case.doubt {

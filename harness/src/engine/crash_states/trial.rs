@@ -137,6 +137,7 @@ impl<'a> Trial<'a> {
     ) -> io::Result<TrialResult> {
         let asks = self.settings.asks_clients() && !is_first_start;
         let mut exception: Option<StateFailure> = None;
+
         loop {
             self.end.set(None);
             let ended = if asks { self.ask(expectation) } else { self.watch() };
@@ -144,13 +145,16 @@ impl<'a> Trial<'a> {
             let TrialResult::Invalid(failure) = result else {
                 return Ok(exception.map_or(result, |failure| failure.unconfirmed(RESTARTED)));
             };
+
             let asks_restart = self.end().is_some_and(|end| end.asks_restart);
             if !asks_restart || !self.server.restart(spec)? {
                 return Ok(TrialResult::Invalid(failure));
             }
+            // After an exception, a later success only makes the failure unconfirmed.
             if self.end().is_some_and(|end| end.kind == ExitKind::Exception) {
                 exception = Some(failure);
             }
+
             // The operations so far may have changed the data, so it cannot be judged any more.
             if !self.events.is_empty() {
                 expectation = None;
@@ -180,6 +184,7 @@ impl<'a> Trial<'a> {
         let began = Instant::now();
         let mut listened: Option<Instant> = None;
         let mut called: Option<Instant> = None;
+
         loop {
             self.pause(began)?;
             if listened.is_none() && self.server.is_listening() {
@@ -188,6 +193,7 @@ impl<'a> Trial<'a> {
             if called.is_none() && self.server.has_traffic() {
                 called = Some(Instant::now());
             }
+
             let since_listening = listened.map_or(Duration::ZERO, |time| time.elapsed());
             let since_call = called.map_or(Duration::ZERO, |time| time.elapsed());
             let has_started = since_listening.max(since_call) > RUNNING_TIME_AFTER_EITHER
@@ -195,6 +201,7 @@ impl<'a> Trial<'a> {
             if has_started && began.elapsed() >= self.patience.rest {
                 return Ok(TrialResult::Started);
             }
+
             if listened.is_none() && called.is_none() && self.is_late(began) {
                 // The time is up, so this fails the trial.
                 self.retry(began, "listen or call a peer")?;
@@ -209,14 +216,17 @@ impl<'a> Trial<'a> {
         while !self.server.is_listening() {
             self.retry(began, "open its port")?;
         }
+
         let mut client = self.client()?;
         self.continue_history(expectation);
         let shows_write = self.recover(&mut client)?;
         self.pause(Instant::now())?;
+
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
         if self.has_client_bypassed_network() {
             return Err(unknown("the client did not use the network to reach the server"));
         }
+
         let reads_began = self.settings.recorder.now();
         for mut read in reads.iter().cloned() {
             if self.settings.has_weak_registers() && shows_write {
@@ -226,6 +236,7 @@ impl<'a> Trial<'a> {
             self.insist(&mut client, |_| read.clone())?;
         }
         self.pause(Instant::now())?;
+
         let header = self.settings.header.clone();
         let events = std::mem::take(&mut self.events);
         let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
@@ -311,11 +322,13 @@ impl<'a> Trial<'a> {
         let deadline = self.settings.plan.deadline;
         let mut began = None;
         let mut attempt = 0;
+
         loop {
             attempt += 1;
             let invocation = invocation(attempt);
             self.drive(client.ready())?;
             let began = *began.get_or_insert_with(Instant::now);
+
             self.last_process += 1;
             let process = Process::Client(self.last_process);
             self.record(process, &invocation, Kind::Invoke, invocation.value.clone(), None);
@@ -329,11 +342,13 @@ impl<'a> Trial<'a> {
                 Ok(Completion::Info { error }) => (Kind::Info, error),
                 Err(_) => (Kind::Info, "timeout".to_owned()),
             };
+
             let may_wait = workload.properties().reads.contains(&invocation.f)
                 && workload.waiting_functions().unwrap_or_default().contains(invocation.f);
             if !may_wait {
                 self.retry(began, &format!("serve a {} (`{error}`)", invocation.f))?;
             }
+
             self.record(process, &invocation, kind, invocation.value.clone(), Some(error));
             if kind == Kind::Info && !client.is_reusable() {
                 *client = self.client()?;
@@ -400,6 +415,7 @@ impl<'a> Trial<'a> {
         if self.settings.cancelled.load(Ordering::Relaxed) {
             return Err(unknown("the run ended"));
         }
+
         let pause = (began.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
         let exit_status = self.server.exit(pause).map_err(unknown)?;
         let panic = self.server.panic();
@@ -409,6 +425,7 @@ impl<'a> Trial<'a> {
             None if has_panicked => self.server.exit(PANIC_TIME).map_err(unknown)?,
             status => status,
         };
+
         let (how, details) = match (status, panic) {
             (Some(status), _) => (format!("ended by itself ({status})"), self.sandbox.log_lines()),
             // More lines of the panic may have been written meanwhile.
@@ -416,6 +433,7 @@ impl<'a> Trial<'a> {
             (None, None) => return Ok(()),
         };
         let what = format!("{} {how}{}", self.node, error_suffix(&details));
+
         let codes = self.server.restart_codes();
         let kind = match status {
             Some(status) if !has_panicked => ExitKind::of(status, &details, codes),
@@ -424,6 +442,7 @@ impl<'a> Trial<'a> {
         let is_listed = status.is_some_and(|status| status.is_among(codes));
         let asks_restart = is_listed && kind != ExitKind::Crash;
         self.end.set(Some(ServerEnd { kind, status, asks_restart }));
+
         if !self.settings.asks_clients() {
             std::thread::sleep(PACKET_DELAY);
             // A member may give up in an orderly way if its state needs the help of peers.
@@ -431,6 +450,7 @@ impl<'a> Trial<'a> {
                 return Err(unknown(format!("{what}; but {NO_PEERS}")));
             }
         }
+
         Err(match status {
             Some(ExitStatus::Signal(libc::SIGKILL)) => unknown(what + "; memory may have run out"),
             _ => TrialResult::Invalid(StateFailure { kind: StateFailureKind::Exit, what, details }),

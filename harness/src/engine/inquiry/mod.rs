@@ -117,6 +117,7 @@ impl Inquirer {
         if watch.is_none() && (!has_transactions || consistency == Some("eventual")) {
             return None;
         }
+
         let watch = watch.map(|watch| Arc::new(Mutex::new(watch)));
         let occasions = Sender::default();
         let inquirer = Self {
@@ -130,6 +131,7 @@ impl Inquirer {
             absences: Mutex::default(),
             random: Mutex::new(Random::new(run.plan.seed.derive("inquiries"), 0)),
         };
+
         let generator = Arc::clone(generator);
         let listener = move |event: &Event| follow(event, watch.as_deref(), &generator, &occasions);
         run.worker_context.recorder.set_listener(Box::new(listener));
@@ -200,6 +202,7 @@ impl Inquirer {
         let from = self.context.recorder.now();
         let start = Instant::now();
         panel.begin(&self.deployment.serving(self.deployment.live()));
+
         let mut asked = Vec::new();
         for read in self.due_reads() {
             if !may_go_on() || start.elapsed() > time {
@@ -208,17 +211,21 @@ impl Inquirer {
             panel.read(&read).await?;
             asked.extend(read.key);
         }
+
         self.insist(panel, Goal::SomeNode, PATIENCE, may_go_on).await?;
         if !may_go_on() {
             return Ok(());
         }
+
         let Some(watch) = &self.watch else { return Ok(()) };
         self.journal.record(Observed::Asked { from, is_final: false });
+        // A key stays marked as changed if it was not asked for, or has changed since the inquiry began.
         let has_read_all = {
             let changed = &mut watch.lock().changed;
             changed.retain(|key, time| *time >= from || !asked.contains(key));
             changed.values().all(|time| *time >= from)
         };
+
         // Fewer keys come to rest for as long as the inquiries do not keep up.
         if has_read_all {
             self.generator().note_inquiry();
@@ -272,6 +279,7 @@ impl Inquirer {
                 (wrong.chain(&watch.suspects).cloned().collect(), usize::MAX)
             }
         };
+
         let mut suspects = self.absences.lock().newer_than(patience, suspects);
         let mut turns = VecDeque::from_iter(suspects.iter().take(most).cloned());
 
@@ -279,6 +287,7 @@ impl Inquirer {
             if !may_go_on() {
                 return Ok(());
             }
+
             let began = self.context.recorder.now();
             let is_last_turn = start.elapsed() >= patience;
             panel.read(&read_of(&key)).await?;
@@ -290,6 +299,7 @@ impl Inquirer {
                     is_any_right && !watch.lock().is_wrong_at_some_node(&key, time)
                 }
             };
+
             if is_reached {
                 suspects.remove(&key);
             } else if is_last_turn {

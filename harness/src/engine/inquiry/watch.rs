@@ -133,11 +133,13 @@ impl AnswerWatch {
             self.invoke(key, event);
             return false;
         }
+
         let Some(pending) = self.pending.remove(&event.process) else { return false };
         let is_change = !matches!(event.f.as_str(), "read" | "contains");
         if is_change {
             self.changed.insert(key.clone(), event.time);
         }
+
         let oldest = self.pending.values().map(|other| other.began).min().unwrap_or(event.time);
         let state = self.states.entry(key.clone()).or_default();
         let is_right = match self.object {
@@ -150,6 +152,7 @@ impl AnswerWatch {
         if is_answered_read {
             self.has_long_lag |= state.note_node(event, is_right) >= LONG_LAG_NANOS;
         }
+
         if !is_right {
             if !self.failed.contains(key) {
                 self.failed.push(key.clone());
@@ -275,19 +278,29 @@ mod tests {
     #[test]
     fn an_answer_is_wrong_only_if_real_time_rules_it_out() {
         let start = "1 invoke write 1; 1 ok write 1";
+        // `expected` has the numbers of the wrong answers, counting the events from 1.
         for (rest, expected) in [
             ("2 invoke read null; 2 ok read 1", &[][..]),
+            // The completed write is missing.
             ("2 invoke read null; 2 ok read null", &[4]),
+            // The read overlaps the second write.
             ("2 invoke read null; 1 invoke write 2; 1 ok write 2; 2 ok read 1", &[]),
+            // The second write had completed before the read began.
             ("1 invoke write 2; 1 ok write 2; 2 invoke read null; 2 ok read 1", &[6]),
+            // A write with an unknown outcome need not have happened.
             ("1 invoke write 2; 1 info write 2; 2 invoke read null; 2 ok read 1", &[]),
+            // The value goes back after a read has seen the open write.
             (
                 "1 invoke write 2; 2 invoke read null; 2 ok read 2; 2 invoke read null; 2 ok read 1",
                 &[7],
             ),
+            // A failed write must not be seen.
             ("1 invoke write 2; 1 fail write 2; 2 invoke read null; 2 ok read 2", &[6]),
+            // The compare succeeds on a deleted value.
             ("1 invoke delete null; 1 ok delete null; 2 invoke cas [1,2]; 2 ok cas [1,2]", &[6]),
+            // The compare fails although the value is 1.
             ("2 invoke cas [1,2]; 2 fail cas [1,2]", &[4]),
+            // The open delete may have come first.
             ("1 invoke delete null; 2 invoke cas [1,2]; 2 fail cas [1,2]", &[]),
         ] {
             let found = wrong_answers(Object::Register, &format!("{start}; {rest}"));
@@ -299,9 +312,12 @@ mod tests {
     fn sets_and_counters_must_show_what_was_added() {
         let start = "1 invoke add 3; 1 ok add 3; 1 invoke add 4; 2 invoke read null";
         for (object, rest, expected) in [
+            // The open add of 4 may be missing, but not the completed add of 3.
             (Object::Set, "2 ok read [3]", &[][..]),
             (Object::Set, "2 ok read [4]", &[5]),
+            // An element that was seen must stay.
             (Object::Set, "2 ok read [3,4]; 2 invoke contains 4; 2 ok contains false", &[7]),
+            // The read overlaps the add of 4, but not the add of 3.
             (Object::Counter, "1 ok add 4; 2 ok read 3", &[]),
             (Object::Counter, "2 ok read 0", &[5]),
         ] {

@@ -94,6 +94,7 @@ pub(in crate::engine) async fn await_agreement(
     limit: Duration,
 ) -> Result<(), RecordError> {
     let end = Instant::now() + limit;
+
     // Nodes that all show writes late would agree at once, so a write of the recovery must show first.
     let recovery_reads =
         Vec::from_iter(nodes.iter().filter_map(|node| context.workload.recovery(*node, 1).pop()));
@@ -108,6 +109,8 @@ pub(in crate::engine) async fn await_agreement(
         }
         tokio::time::sleep(AGREEMENT_PAUSE).await;
     }
+
+    // Each pass reads only the keys on which the nodes did not yet agree.
     while !keys.is_empty() && Instant::now() < end {
         tokio::time::sleep(AGREEMENT_PAUSE).await;
         let reads = read_everywhere(context, nodes, keys, end - Instant::now(), None).await?;
@@ -197,26 +200,31 @@ async fn read_through(
 ) -> Result<(), RecordError> {
     let mut first = Session::open(context.clone(), Some(node));
     first.ready().await;
+
     let next = AtomicUsize::new(0);
     let end = Instant::now() + limit;
     let has_insisted = AtomicBool::new(false);
     let recorder = Arc::clone(&context.recorder);
     let reads = Arc::new(NodeReads { recorder, keys, next, end, patience, has_insisted });
+
     let mut tasks = JoinSet::new();
     tasks.spawn(read_all(first, Arc::clone(&reads)));
     if let Ok(Some(ended)) = tokio::time::timeout(JOIN_AFTER, tasks.join_next()).await {
         return ended.unwrap_or(Ok(()));
     }
+
     let unread_keys = reads.keys.len().saturating_sub(reads.next.load(Ordering::Relaxed));
     for _ in 0..unread_keys.min(READERS_PER_NODE - 1) {
         tasks.spawn(read_all(Session::open(context.clone(), Some(node)), Arc::clone(&reads)));
     }
     join_all(tasks).await?;
+
     let Some(patience) = patience else { return Ok(()) };
     let has_insisted_in_vain = reads.has_insisted.load(Ordering::Relaxed);
     if has_insisted_in_vain {
         return Ok(());
     }
+
     // While one process insisted on a key, the others may have passed over keys that were just as late.
     let end = end.min(Instant::now() + patience);
     for read in reads.keys.iter() {
@@ -246,21 +254,25 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
             if Instant::now() >= reads.end {
                 return Ok(());
             }
+
             let completion = session.perform(&read.invocation).await?;
             if let Completion::Ok(answer) = completion {
                 count_answer(read, answer);
                 break;
             }
+
             // A redirect is final at the last attempt, or once another node has served the key.
             let accepts_redirect = attempt == ATTEMPTS || read.ok.load(Ordering::Relaxed) > 0;
             if accepts_redirect && session.was_redirected(&completion) {
                 read.redirected.fetch_add(1, Ordering::Relaxed);
                 break;
             }
+
             // The state of the key may keep such a read from completing, so it is not repeated.
             if read.may_wait {
                 break;
             }
+
             if attempt < ATTEMPTS {
                 tokio::time::sleep(PAUSE).await;
             } else if let Some(patience) = reads.patience

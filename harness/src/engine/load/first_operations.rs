@@ -47,6 +47,7 @@ async fn set_up_clients(
         }
         true
     };
+
     let waiting_for = || format!("to set up the clients: {}", last_error());
     let has_succeeded = wait(run, limit, waiting_for, attempts).await?;
     let message = format!("cannot set up the clients: {}", last_error());
@@ -110,6 +111,7 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
             failure = access::denied(run, unconnected) => return Err(failure),
         }
     }
+
     let refusals = Mutex::new(Refusals::default());
     let function_and_error = || {
         let refusals = refusals.lock();
@@ -121,6 +123,7 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
         format!("for a first {function}{error}")
     };
     let last_error = || refusals.lock().last.clone().map(|(error, since)| (error, since.elapsed()));
+
     let step = async {
         tokio::select! {
             served = repeat_operations(run, &refusals) => served,
@@ -128,6 +131,7 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
             failure = access::denied(run, last_error) => Err(failure),
         }
     };
+
     let Some(served) = wait(run, limit, waiting_for, step).await? else {
         let (function, error) = function_and_error();
         let mut failure = timeout_failure(run, limit, function, &error);
@@ -136,6 +140,7 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
         }
         return Err(failure);
     };
+
     served?;
     access::check_certificates(run).await
 }
@@ -165,10 +170,12 @@ async fn repeat_operations(
     let mut session = Session::open(run.worker_context.clone(), None);
     let mut steps_done = 0;
     let mut failures = 0;
+
     for attempt in 1.. {
         let steps = run.workload.recovery(NodeId(0), attempt);
         let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));
         let Some(step) = steps.nth(steps_done) else { break };
+
         refusals().function = step.f;
         match session.perform(step).await? {
             Completion::Ok(_) => {
@@ -202,8 +209,10 @@ mod tests {
             assert!(refusals.check_answers(None).is_ok());
             refusals.add(MALFORMED.to_owned());
         }
+
         let failure = refusals.check_answers(Some("it wrote `x`".to_owned())).unwrap_err();
         assert!(failure.message.ends_with("; last, it wrote `x`"), "{failure:?}");
+
         refusals.add("timeout".to_owned());
         assert!(refusals.check_answers(None).is_ok());
     }

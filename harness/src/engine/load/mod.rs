@@ -144,18 +144,22 @@ impl Load for ClientLoad {
         let generator = self.generator.get_or_init(|| generator);
         let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
         let pace = Arc::new(if plan.has_brief_rounds() { pace.in_bursts() } else { pace });
+
         let serving = run.deployment.serving(run.nodes.clone());
         let mut roles = roles(plan.clients, &serving);
         let context = &run.worker_context;
+
         // If the system claims to recover, the nemesis gets a context in which to try keys that may be stuck.
         let prober = (!plan.recovery_unclaimed).then(|| context.clone());
         let nodes = Arc::new(run.deployment.clone());
         let journal = Arc::clone(&run.journal);
+
         // In a break, the clients are held back while the replicas of the main kind of node are compared.
         let takes_breaks = plan.pacing.explores && plan.has_client_program();
         let breaks =
             if takes_breaks { Breaks::new(&run.observer.kinds[0], nodes, journal) } else { None };
         run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober, breaks);
+
         if run.workload.name() == api::NAME {
             let pace = Arc::clone(&pace);
             let inspector = Inspector::new(plan, &run.header, &serving, context.clone(), pace);
@@ -165,6 +169,7 @@ impl Load for ClientLoad {
         } else if let Some(inquirer) = Inquirer::new(run, generator) {
             run.nemesis_hooks.set_inquirer(inquirer);
         }
+
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
             role,
@@ -202,6 +207,7 @@ impl Load for ClientLoad {
             let limit = settle_limit(run);
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
             let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
+
             if !run.nemesis_hooks.has_unhealed() {
                 run.emit(Event::AllHealed { first_ok: settled.first_ok });
             }
@@ -210,6 +216,7 @@ impl Load for ClientLoad {
                 self.is_silent.set(settled.first_ok.is_none());
                 warn_of_late_nodes(run, &settled.late, limit);
             }
+
             // Weak registers get no retries, because their final reads assume that the recovery's writes were the last.
             let weak_model =
                 workloads::register_model(run.workload, run.plan.consistency.as_deref());
@@ -219,11 +226,13 @@ impl Load for ClientLoad {
             {
                 retries::retry_functions(&run.worker_context, generator, run.plan, &live).await?;
             }
+
             let must_converge = run.workload.check() == "isolation"
                 && run.plan.consistency.as_deref() == Some("eventual");
             let time = if must_converge { CONVERGENCE_TIME } else { run.workload.quiet() };
             tracing::debug!(?time, "waiting for the nodes to agree");
             tokio::time::sleep(time).await;
+
             // A Maelstrom program must have converged by now. A server with a client program may use its whole
             // recovery limit.
             let may_lag = run.workload.properties().is_eventual && run.plan.has_client_program();
@@ -235,6 +244,7 @@ impl Load for ClientLoad {
                 let left = run.plan.recovery_limit.saturating_sub(time);
                 final_reads::await_agreement(&run.worker_context, &live, reads, left).await?;
             }
+
             // The clients have waited for the recovery, so the user's checks need no further wait.
             Ok(Duration::ZERO)
         })
@@ -246,6 +256,7 @@ impl Load for ClientLoad {
             let mut reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
             let context = &run.worker_context;
             let live = run.deployment.serving(run.deployment.live());
+
             if workloads::register_model(run.workload, run.plan.consistency.as_deref()).is_some() {
                 final_reads::await_agreement(
                     context,
@@ -259,6 +270,7 @@ impl Load for ClientLoad {
                     reads.iter_mut().for_each(|read| read.value = "final".into());
                 }
             }
+
             let patience = if run.plan.recovery_unclaimed {
                 None
             } else {
@@ -267,6 +279,7 @@ impl Load for ClientLoad {
             // Without a claimed limit, a key that has a leader of its own still gets the time to elect one.
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
             let limit = if self.is_silent.get() { SILENT_READS_LIMIT } else { FINAL_READS_LIMIT };
+
             if let Some(inquirer) = run.nemesis_hooks.inquirer() {
                 reads = inquirer.with_failed_keys(reads);
             }
@@ -278,10 +291,12 @@ impl Load for ClientLoad {
             {
                 inquirer.conclude(from, ok == asked).await?;
             }
+
             run.emit(Event::FinalReads { ok, asked });
             if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
             }
+
             // Nodes need not agree unless the cluster is whole again.
             if let Some(inspector) = run.nemesis_hooks.inspector()
                 && live.len() >= usize::from(run.plan.serving_count())
@@ -290,6 +305,7 @@ impl Load for ClientLoad {
             {
                 inspector.conclude(&live).await?;
             }
+
             if ok == asked
                 && let Some(patience) = patience
             {
@@ -350,6 +366,7 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
         retire_operations: plan.retire_operations,
         retire_unknown: plan.retire_unknown,
     };
+
     let mut generator = run.workload.generator(&settings).ok_or_else(|| {
         let name = run.workload.name();
         Failure::usage(format!("histories of workload `{name}` can only be judged"))
@@ -357,6 +374,7 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
     if run.workload.name() == api::NAME {
         generator = api::generator(settings.seed, plan.scripts.clone());
     }
+
     let asked = plan.functions(run.workload);
     for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
         generator.exclude(f);

@@ -59,6 +59,7 @@ async fn retry_through(
     let subscriptions = context.workload.properties().subscriptions;
     let mut session = Session::open(context.clone(), Some(node));
     let start = Instant::now();
+
     // The check `power` wants an answer to every function that a node is asked for after the work.
     let mut answered = BTreeMap::<&'static str, bool>::new();
     let mut fruitless = 0;
@@ -68,18 +69,21 @@ async fn retry_through(
         if is_done || context.recorder.recovery().has_missed_limit() {
             break;
         }
+
         // A generator may give subscriptions only to readers.
         let reads_only = suspects.iter().any(|f| subscriptions.contains(&f.as_str()));
         let caller = Caller { worker, reads_only };
         let invocation = generator().next(&caller);
         let completion = session.perform(&invocation).await?;
         generator().complete(&caller, &invocation, &completion);
+
         let is_answered = match &completion {
             Completion::Ok(_) => true,
             Completion::Fail { error } => !is_refusal(error) || session.was_redirected(&completion),
             Completion::Info { .. } => session.was_redirected(&completion),
         };
         *answered.entry(invocation.f).or_default() |= is_answered;
+
         // A conflict is an answer, but a function that only ever conflicts does not work.
         let is_conflict = matches!(&completion, Completion::Fail { error } if !is_refusal(error) && error != MISMATCH);
         let has_suspect_failed =

@@ -50,6 +50,7 @@ pub(in crate::engine) async fn settle(
             async move { (node, recover_node(context, workload, node, limit, &steps).await) },
         );
     }
+
     let mut settled = Recovery::default();
     while let Some(ended) = tasks.join_next().await {
         // A panic would be a harness bug. The node then counts as not asked.
@@ -58,9 +59,11 @@ pub(in crate::engine) async fn settle(
         if !served.complete {
             settled.late.push(node);
         }
+        // Keep the earliest success of any node.
         let first = served.first_ok.map(|at| at - start);
         settled.first_ok = settled.first_ok.into_iter().chain(first).min();
     }
+
     settled.late.sort_unstable();
     Ok(settled)
 }
@@ -81,6 +84,7 @@ async fn recover_node(
     let mut session = Session::open(context.clone(), Some(node));
     // The limit is the node's, so it does not count the start of the client.
     session.ready().await;
+
     let mut step_began = Instant::now();
     let mut served = NodeRecovery { first_ok: None, complete: false };
     let mut steps_done = 0;
@@ -89,6 +93,7 @@ async fn recover_node(
         attempt += 1;
         let steps = workload.recovery(node, attempt);
         let Some(step) = steps.get(steps_done) else { break };
+
         let is_new_client = session.is_renewed();
         let completion = match session.perform(step).await? {
             Completion::Ok(answer) if workload.is_declined(step, &answer) => {
@@ -96,6 +101,7 @@ async fn recover_node(
             }
             completion => completion,
         };
+
         let is_step_done = if matches!(completion, Completion::Ok(_)) {
             served.first_ok.get_or_insert_with(Instant::now);
             served_steps.fetch_max(steps_done + 1, Ordering::Relaxed);
@@ -113,6 +119,7 @@ async fn recover_node(
             tokio::time::sleep(PAUSE).await;
             continue;
         }
+
         steps_done += 1;
         step_began = Instant::now();
         served.complete = steps_done == steps.len();

@@ -105,6 +105,7 @@ impl RunNotes {
         if self.answered.load(Ordering::Relaxed) {
             return None;
         }
+
         let first = self.first.lock().clone()?;
         let times = match self.findings.load(Ordering::Relaxed) + self.late.load(Ordering::Relaxed)
         {
@@ -115,6 +116,7 @@ impl RunNotes {
             "the client program never gave an answer, tried {times}; first, {}",
             first.what
         );
+
         let log = self.log.lock();
         let mut failure = Failure::environment(message).details(first.stderr_lines);
         if first.is_late {
@@ -262,6 +264,7 @@ mod tests {
             notes.finding(finding(&format!("finding {number}"), false));
             notes.log_output(&[b'x'; 4096]);
         }
+
         let written = std::fs::read_to_string(folder.path().join("cluster")).unwrap();
         let lines: Vec<&str> = written.lines().skip(1).collect();
         assert_eq!(lines.len(), MAX_FINDINGS + 1);
@@ -271,6 +274,7 @@ mod tests {
             "{}",
             lines[MAX_FINDINGS]
         );
+
         let said = std::fs::read(folder.path().join("log")).unwrap();
         assert_eq!(said.len(), LOG_LIMIT_BYTES + LOG_IS_FULL.len());
         assert!(said.ends_with(LOG_IS_FULL));
@@ -299,7 +303,9 @@ mod tests {
         );
         assert_eq!(failure.details, ["Traceback:", "NameError"]);
         assert_eq!(failure.exit, Exit::Error);
+
         assert_eq!(findings_until_conclusive(1000, false).0, CONCLUSIVE_ERRORS);
+
         let (number, failure) = findings_until_conclusive(100, true);
         assert_eq!(number, 300, "what is late may be somebody else's fault");
         assert!(failure.hints[0].contains("flush=True"), "{failure:?}");
@@ -318,8 +324,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let notes = notes(folder.path(), 1);
         assert_eq!(notes.never_answered(), None, "nobody did anything wrong");
+
         notes.finding(finding("ended", false));
         assert!(notes.never_answered().is_some());
+
         notes.answered();
         (0..50).for_each(|_| notes.finding(finding("ended", false)));
         assert_eq!(notes.never_answered(), None);

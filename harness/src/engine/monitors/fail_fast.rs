@@ -161,9 +161,11 @@ mod tests {
             let key = "k".to_owned();
             log.append(&Revision { begin, end, node: NodeId(1), f, key, revision, wrote: false });
         };
+
         let mut watch = Box::pin(watch_revisions(Some(Arc::clone(&log))));
         (0..500).for_each(|time| answer(time, time));
         assert!(timeout(PAUSE * 9, &mut watch).await.is_err());
+
         answer(500, 498);
         assert!(timeout(PAUSE * 9, &mut watch).await.is_ok());
     }

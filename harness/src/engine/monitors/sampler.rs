@@ -59,6 +59,7 @@ impl Sampler {
             deployment: None,
             due,
         };
+
         let sampler = Arc::new(Self(Mutex::new(state)));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
@@ -117,15 +118,18 @@ impl SamplerState {
         let (host_stalls, lost_on_hosts) =
             launcher.map(|launcher| launcher.take_stalls()).unwrap_or_default();
         let stalls = own_stalls.worst(host_stalls);
+
         let to = self.journal.now();
         // A long wait is counted when it ends, so it may have begun before the last sample.
         let longest_wait_began = Wait::until(to, waits.longest.max(stalls.longest())).from;
         let from = self.sampled.min(longest_wait_began);
         self.sampled = to;
+
         let lost = Nanos(waits.lost.max(lost_on_hosts).as_nanos() as u64);
         self.lost.0 += lost.0;
         self.lost_share = lost.0 as f64 / to.0.saturating_sub(from.0).max(1) as f64;
         self.journal.note_wait(WaitRecord::Machine(Loss { from, to, lost }));
+
         if let Some(due) = &mut self.due {
             *due = Instant::now() + INTERVAL;
         }

@@ -267,11 +267,13 @@ impl NemesisHooks {
             let state = self.state.lock();
             (state.rest, state.rounds == 0)
         };
+
         if let Some(rest) = rest {
             let pause = if is_first_round { self.first_look() * 2 } else { rest };
             tokio::time::sleep(pause).await;
             return;
         }
+
         if is_first_round {
             self.await_first_writes(self.work / 2).await;
         }
@@ -281,6 +283,7 @@ impl NemesisHooks {
         while tokio::time::timeout(SLOW_POLL, self.recorder.recovery().healthy()).await.is_err() {
             self.await_transactions().await;
         }
+
         let reports_commit_index =
             |node: &NodeId| self.view.status(*node).is_some_and(|status| status.commit > 0);
         if is_first_round && !self.kinds[0].nodes.iter().any(reports_commit_index) {
@@ -331,8 +334,10 @@ impl NemesisHooks {
         let middle = self.recorder.now();
         tokio::time::sleep(self.first_look()).await;
         let second = self.recorder.service();
+
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
         let reads = |node| first.has_read(node, since) && second.has_read(node, middle);
+
         let mut state = self.state.lock();
         let mut baseline = Baseline::default();
         for (place, KindView { nodes, view, .. }) in self.kinds.iter().enumerate() {
@@ -345,6 +350,7 @@ impl NemesisHooks {
                 baseline.leaders.push((nodes.clone(), view.leaders().len()));
             }
         }
+
         let pinned_access = |client: &ClientRole| {
             let node = client.node()?;
             Some((node, Access::new(client.reads_only())))
@@ -473,12 +479,14 @@ impl RunObserver for NemesisHooks {
             self.await_recovery().await;
             self.await_keys().await;
             self.groups.refocus();
+
             let breaks = {
                 let mut state = self.state.lock();
                 state.waiting_since = None;
                 state.rounds += 1;
                 state.breaks.clone().zip(state.pace.clone())
             };
+
             if let Some(inquirer) = self.inquirer() {
                 inquirer.await_inquiry().await;
             }

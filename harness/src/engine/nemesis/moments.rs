@@ -114,6 +114,7 @@ mod tests {
             let played = &run.log.lock().unwrap().played;
             (1..=count).all(|number| played.contains(&format!("theme {number}")))
         };
+
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
             run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
@@ -122,6 +123,7 @@ mod tests {
             assert!(knows_themes(run, total));
             assert_eq!(run.log.lock().unwrap().catalog, struck(total));
         }
+
         assert_eq!(moments::read_shared(&path, "store").unwrap().0, struck(4));
         assert!(knows_themes(&open(()), 4));
     }

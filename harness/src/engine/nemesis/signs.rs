@@ -97,8 +97,10 @@ mod tests {
         service.add(Some(NODES[0]), true, Kind::Ok, ms(400));
         service.add(Some(NODES[2]), false, Kind::Ok, ms(400));
         assert_eq!(watch.outcome(ms(2000), &[], &service), None);
+
         service.add(Some(NODES[1]), true, Kind::Ok, ms(450));
         assert_eq!(watch.outcome(ms(500), &[], &service), Some(Takeover::NotNeeded));
+
         let late = Takeover::After(Duration::from_secs(3));
         assert_eq!(watch.outcome(ms(3000), &[], &service), Some(late));
     }
@@ -109,6 +111,7 @@ mod tests {
         let mut service = Service::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(200));
         assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None);
+
         let took = Takeover::After(Duration::from_millis(400));
         assert_eq!(watch.outcome(ms(400), &NODES, &service), Some(took));
     }

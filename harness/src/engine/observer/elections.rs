@@ -48,6 +48,7 @@ mod tests {
         let mut is_violation = |node, role, term, has_voted| {
             elections.add(NodeId(node), &NodeStatus::of(role, term), has_voted).is_some()
         };
+
         assert!(!is_violation(2, Role::Candidate, 5, true));
         assert!(!is_violation(1, Role::Leader, 5, true));
         assert!(!is_violation(2, Role::Follower, 5, false), "its vote may not have been stored");

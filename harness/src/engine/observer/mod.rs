@@ -265,6 +265,7 @@ impl ClusterView {
     fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
         let mut statuses = self.last.lock();
         let mut changes = self.changes.lock();
+
         let mut is_new_claim = false;
         if let Some(status) = status {
             statuses.insert(node, status.clone());
@@ -278,12 +279,14 @@ impl ClusterView {
         } else {
             statuses.remove(&node);
         }
+
         let claim = |node: &NodeId| Some(Leader { node: *node, term: statuses.get(node)?.term });
         // The claims are in the order of their arrival, and `max_by_key` takes the last of equal terms.
         let leader = changes.claims.iter().filter_map(claim).max_by_key(|leader| leader.term);
         if let Some(leader) = leader {
             changes.note_leader(leader, is_new_claim);
         }
+
         let has_leader_changed =
             self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         if has_leader_changed && leader.is_none() {
@@ -440,6 +443,7 @@ impl NodePoller {
             self.changed = Instant::now();
             return None;
         };
+
         let mut limit = LIMIT;
         if self.probe.as_ref().is_none_or(|(known, _)| *known != address) {
             self.probe = Some((address, self.nodes.probe(address)));
@@ -447,10 +451,12 @@ impl NodePoller {
             // A node that is slow to accept connections must not look silent for good.
             limit = (self.changed.elapsed() / 4).clamp(LIMIT, PATIENCE);
         }
+
         let (_, probe) = self.probe.as_mut()?;
         let answers_before = self.view.safety.lock().answers();
         let limit = limit + self.nodes.travel_time();
         let answer = tokio::time::timeout(2 * limit, probe.status(limit)).await;
+
         match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * limit))) {
             Ok(status) => {
                 let violation = probe
@@ -571,6 +577,7 @@ mod tests {
         for (node, role) in [(2, Role::Leader), (1, Role::Follower), (1, Role::Leader)] {
             report(node, role);
         }
+
         view.update(NodeId(2), None);
         report(2, Role::Leader);
         assert_eq!(view.leader().map(|leader| leader.node), Some(NodeId(1)));
@@ -584,13 +591,16 @@ mod tests {
         view.update(old, Some(&NodeStatus::of(Role::Leader, 3)));
         assert_eq!(view.leader(), Some(Leader { node: old, term: 3 }));
         assert_eq!(view.leader_changes(), 0, "the first leader is no change");
+
         view.update(new, Some(&NodeStatus::of(Role::Candidate, 4)));
         view.update(new, Some(&NodeStatus::of(Role::Leader, 4)));
         assert_eq!(view.leader(), Some(Leader { node: new, term: 4 }));
+
         view.update(new, None);
         assert_eq!(view.leader(), Some(Leader { node: old, term: 3 }), "all that is heard of");
         view.update(new, Some(&NodeStatus::of(Role::Leader, 4)));
         assert_eq!(view.leader_changes(), 1, "a silence is not a change");
+
         view.update(old, None);
         view.update(new, Some(&NodeStatus::of(Role::Follower, 5)));
         assert_eq!(view.leader(), None);

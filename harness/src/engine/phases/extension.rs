@@ -65,6 +65,7 @@ async fn extend_work(run: &RunContext<'_>) {
     let mut turns = BTreeMap::<Remedy, u32>::new();
     let mut is_announced = false;
     let mut activity = hooks.activity.subscribe();
+
     // Whether the latest remedy is a round without which the run is valid too.
     let mut is_optional = false;
     while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
@@ -75,11 +76,13 @@ async fn extend_work(run: &RunContext<'_>) {
         if is_optional && !is_nemesis_resting {
             continue;
         }
+
         let lacks = shortfalls(run, is_nemesis_resting).await;
         let time_left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
         let next = next_shortfall(lacks, &turns, time_left, is_nemesis_resting, has_nemesis_ended);
         let Some(Shortfall { remedy, text: why }) = next else { return };
         is_optional = matches!(remedy, Remedy::OptionalRound(_));
+
         if !is_announced {
             is_announced = true;
             announce_extension(run, &why, is_optional);
@@ -87,6 +90,7 @@ async fn extend_work(run: &RunContext<'_>) {
         if !is_nemesis_resting {
             continue;
         }
+
         let earlier_turns = turns.get(&remedy).copied().unwrap_or(0);
         turns.insert(remedy.clone(), earlier_turns + 1);
         let request = match remedy {
@@ -96,6 +100,7 @@ async fn extend_work(run: &RunContext<'_>) {
             }
             Remedy::OptionalRound(class) => Activity::Asked(class, time_left - RESERVE),
             Remedy::Patience | Remedy::Operations => {
+                // The wait doubles with each turn.
                 sleep(SLOW_POLL * (1 << earlier_turns)).await;
                 continue;
             }

@@ -28,6 +28,7 @@ pub(super) async fn await_nodes(
     if run.observer.clusters().any(|kind| had_setup || !has_roles(kind)) {
         sleep(WRITE_EVERY + PAUSE).await;
     }
+
     let began = Instant::now();
     let is_awaited =
         |(_, role): &(NodeId, Option<Role>)| role.is_some() || began.elapsed() < PROBE_START_DELAY;
@@ -36,9 +37,11 @@ pub(super) async fn await_nodes(
             sleep(PAUSE).await;
         }
     };
+
     let limit = run.plan.recovery_limit.max(LEAST_JOIN_TIME).min(start_limit);
     let what = || format!("for the cluster to form: {}", describe(&missing(run)));
     wait(run, limit, what, formed).await?;
+
     let missing = missing(run);
     if !missing.is_empty() {
         let waited = began.elapsed().as_secs();

@@ -88,14 +88,17 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     let keys = run.worker_context.recorder.keys();
     run.emit(Event::Checking { operations, keys });
     tracing::debug!(operations, keys, "judging the history");
+
     let started = Instant::now();
     let (recorded, mut verdict) = run_check(run, &history_size(operations, keys)).await?;
     for check in &verdict.checks {
         tracing::debug!(check = check.name, verdict = %check.verdict, "{}", check.message);
     }
+
     let recorder = &run.worker_context.recorder;
     exchanges::attach(&mut verdict, &recorded.history, |invoked| recorder.exchanges(invoked));
     judging::save(run.folder, &recorded, &verdict)?;
+
     if verdict.harness.starved {
         let machine =
             if run.plan.hosts.is_empty() { "this machine" } else { "this machine or a host" };
@@ -104,6 +107,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     if run.load.has_history() {
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });
     }
+
     run.enter(Phase::Report);
     if verdict.verdict != Verdict::Valid {
         fetch(run, FileKind::Data).await;
@@ -114,6 +118,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     }
     let folder = run.folder.clone();
     write(run, "the report", move || report::write(&folder)).await;
+
     if verdict.verdict == Verdict::Valid
         && let Err(error) = run.folder.remove_data(run.plan.nodes)
     {
@@ -138,11 +143,13 @@ async fn run_check(
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
+
     let folder = run.folder.clone();
     let own_workload = run.plan.own_workload;
     let mut checking = tokio::task::spawn_blocking(move || {
         judging::judge_folder_of(&folder, own_workload, &options)
     });
+
     let started = Instant::now();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let cancel_deadline = interrupt_deadline(run);
@@ -157,6 +164,7 @@ async fn run_check(
             }
         }
     };
+
     let judged =
         checked.map_err(|e| Failure::environment(format!("the check itself failed: {e}")))?;
     // The run took place, so a problem with its files is a harness error, not a usage error.
@@ -251,10 +259,12 @@ mod tests {
     fn a_failure_hides_no_violation_and_nothing_else_hides_a_failure() {
         let found = outcome(Err(failed()), judged(Verdict::Invalid), false).unwrap();
         assert_eq!(found.exit, Exit::Invalid);
+
         for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
             let failure = outcome(Err(failed()), judged(verdict), true).unwrap_err();
             assert_eq!(failure, failed());
         }
+
         assert!(outcome(Ok(EndReason::Complete), Err(failed()), false).is_err());
     }
 
@@ -270,6 +280,7 @@ mod tests {
                 assert_eq!(outcome(Ok(ending), judged(verdict), true).unwrap().exit, exit);
             }
         }
+
         let violated = outcome(Ok(EndReason::Violated), judged(Verdict::Unknown), false);
         assert_eq!(violated.unwrap().exit, Exit::Unknown);
     }

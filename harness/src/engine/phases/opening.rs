@@ -40,6 +40,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
     let run = &*run;
     let system = run.deployment.tested_system();
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
+
     let mut had_setup = false;
     if let Some(lifecycle) = system.lifecycle() {
         let addresses = run.deployment.own_addresses();
@@ -53,19 +54,23 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         }
         run.load.open(run, limit).await?;
     }
+
     for kind in run.observer.kinds.iter().filter(|kind| kind.is_polled) {
         elect(run, &kind.view, limit).await?;
     }
+
     let what = || "for the leaders of the shards".to_owned();
     let shard_leaders = wait(run, limit, what, run.nemesis_hooks.groups.await_leaders()).await?;
     if shard_leaders.is_none() {
         let message = format!("some shard had no leader within {} s", limit.as_secs());
         return Err(Failure::environment(message).details(log_lines(run)));
     }
+
     super::formation::await_nodes(run, limit, had_setup).await?;
     check_scripts(run, limit).await?;
     super::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
+
     if system.profile().faults.is_set_up_durable {
         let write_back = if tests_first_start(run.plan) {
             Deployment::write_back_set_up
@@ -76,6 +81,7 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }
+
     let may_be_impossible = false;
     run.audits.audit(may_be_impossible).await?;
     Ok(programs)
@@ -86,6 +92,7 @@ async fn check_scripts(run: &RunContext<'_>, limit: Duration) -> Result<(), Fail
     if run.plan.scripts.is_empty() {
         return Ok(());
     }
+
     let mut session = Session::open(run.worker_context.clone(), None);
     let attempts = async {
         loop {
@@ -95,11 +102,13 @@ async fn check_scripts(run: &RunContext<'_>, limit: Duration) -> Result<(), Fail
             tokio::time::sleep(SETUP_PAUSE).await;
         }
     };
+
     let Some(offer) = wait(run, limit, || "for the offer".to_owned(), attempts).await? else {
         let message = format!("the client made no offer within {} s", limit.as_secs());
         return Err(Failure::environment(message).details(log_lines(run)));
     };
     let offer = offer?;
+
     for (number, script) in (1..).zip(&run.plan.scripts) {
         offer.check(script).map_err(|why| {
             Failure::usage(format!("cannot play script {number} of the schedule: {why}"))
@@ -124,6 +133,7 @@ async fn set_up(
 ) -> Result<(), Failure> {
     let log = run.folder.setup_log();
     let last = Arc::new(Mutex::new(None::<String>));
+
     // The command is ended when the receiver is dropped, however this function ends.
     let (sender, result) = tokio::sync::oneshot::channel();
     let path = log.clone();
@@ -133,6 +143,7 @@ async fn set_up(
         let is_done = repeat_setup(&command, &path, secrets, &failure, &|| sender.is_closed());
         let _ = sender.send(is_done);
     });
+
     let last_failure = || last.lock().clone();
     let what = || match last_failure() {
         Some(why) => format!("for `setup`, which {why}"),
@@ -142,6 +153,7 @@ async fn set_up(
     if matches!(has_succeeded, Some(Ok(true))) {
         return Ok(());
     }
+
     let has_given_up = has_succeeded.is_some();
     let message = match last_failure() {
         why if has_given_up => format!("`setup` {}", why.unwrap_or_default()),
@@ -174,6 +186,7 @@ fn repeat_setup(
         if log.is_full() && output.is_success() {
             log.write((heading + &output.text()).as_bytes());
         }
+
         if output.is_success() || output.is_cancelled() {
             return output.is_success();
         }
@@ -229,6 +242,7 @@ async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Res
     let what = || {
         format!("for a leader{}", view.last_error().map_or(String::new(), |why| format!(": {why}")))
     };
+
     let elected = tokio::select! {
         biased;
         elected = wait(run, limit, what, elected) => elected?,
@@ -236,6 +250,7 @@ async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Res
             return Err(Failure::environment("the machine is too busy for the cluster to elect a leader"));
         }
     };
+
     let Some(leader) = elected else {
         let mut failure = Failure::environment(format!("no node led within {} s", limit.as_secs()))
             .details(view.last_error())
@@ -244,6 +259,7 @@ async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Res
         failure.hints.extend(election_hint(run));
         return Err(failure);
     };
+
     if let Some(leader) = leader
         && view.tells_leaders()
     {

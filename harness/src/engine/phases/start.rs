@@ -66,17 +66,20 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     let mut settings = settings(plan, folder, &nodes, options, clock.clone())?;
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
+
     let raft = RaftWatch::new(options.fail_fast);
     let claims = &settings.system.profile().faults;
     let start_log = || CallLog::start(claims.raft.clone(), folder, clock, raft.listener());
     let calls = claims.has_grpc_peers.then(start_log).transpose()?;
     settings.calls = calls.as_ref().map(|calls| Arc::clone(&calls.watch));
     let call_watch = settings.calls.clone();
+
     let header = header(plan, workload);
     let recorder = recorder(plan, folder, options, workload, &header, &settings)?;
     let journal = journal(folder, &recorder)?;
     let receipts = receipts(folder)?;
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
+
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let is_real = !recorder.clock().is_simulated();
     let sampler = is_real.then(|| Sampler::start(Arc::clone(&journal))).transpose();
@@ -104,11 +107,13 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     let observers = ClientObservers { notes: notes.clone(), revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
+
     let groups = groups(plan, &deployment, folder, &view, &recorder)?;
     let kinds = observer.kinds.clone();
     let events = Arc::clone(&sink);
     let nemesis_hooks = NemesisHooks::new(recorder, kinds, groups, receipts, events, plan.time);
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
+
     let run = RunContext {
         host,
         plan,
@@ -339,10 +344,12 @@ fn worker_context(
         system.profile().clients.is_store,
     );
     let may_miss_leader = plan.has_client_program() && !system.profile().clients.is_standard;
+
     let of_system = || -> NewClient {
         let host = deployment.clients_host();
         Arc::new(move |settings, observers| system.client_on(host.as_ref(), settings, observers))
     };
+
     let clients = SystemClients {
         new_client: host.client().unwrap_or_else(of_system),
         session_nodes: if judges_sessions {
@@ -378,6 +385,7 @@ pub(crate) fn settings(
         folder.create_node(*node)?;
         paths.insert(*node, NodePaths::of(folder, *node).map_err(lost)?);
     }
+
     Ok(StartSettings {
         clock,
         system,
@@ -476,6 +484,7 @@ mod tests {
         let plan = Plan::resolve(&request, Seed(1)).unwrap();
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
+
         let settings =
             settings(&plan, &folder, &[], &Options::default(), RunClock::start()).unwrap();
         assert!(!plan.rounds.is_empty() && settings.node.replaceable);

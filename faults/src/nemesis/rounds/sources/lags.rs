@@ -149,6 +149,7 @@ impl Lags {
         if !is_effective {
             return;
         }
+
         let Some(first) = &self.first else { return };
         record.lags += 1;
         record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
@@ -157,12 +158,14 @@ impl Lags {
             record.struck_returns += 1;
             return;
         }
+
         let steps = outcome.own_steps();
         let longest = LONGEST.min(work / LONGEST_PART);
         if is_long {
             self.compare_long_return(&steps - &self.usual_steps, outcome, longest, record);
             return;
         }
+
         if self.length.is_zero() {
             // The first long absence should miss `FIRST_WRITES` writes, and last at least three
             // times as long as this short absence.
@@ -171,6 +174,7 @@ impl Lags {
             // If so many writes are far out of reach, spend little time: only a system with a much shorter log would send its state.
             self.length = if needed > longest * 5 { longest / 4 } else { longest.min(needed) };
         }
+
         self.usual_steps.extend(steps.iter().cloned());
         self.short_steps = steps;
     }
@@ -227,6 +231,7 @@ fn strike_return(
     let longest_wait = round[0].duration.min(RETURN);
     let Some(mut crash) = composer.crash(round, returns_at) else { return };
     crash.same_as = Some(round[0].id);
+
     let is_catch_up_step =
         |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
     if !composer.aim_at_rare(&mut crash, catalog, is_catch_up_step, (ARMED, longest_wait)) {
@@ -243,5 +248,6 @@ fn strike_return(
         // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
         composer.aim_at_usual(&mut crash, catalog, longest_wait);
     }
+
     composer.add(round, crash);
 }

@@ -41,15 +41,19 @@ impl RoundSource for Maintenance {
         if classes.is_empty() {
             return None;
         }
+
         let class = classes[self.turn % classes.len()];
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
+
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
         let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
         let is_first = !self.known.contains_key(&maintenance.fault);
         let needs_writes = is_first;
         maintenance.set_load_change(composer.any_load(needs_writes, composer.failover));
         let mut round = composer.round(&maintenance, &[maintenance.target])?;
+
+        // The first turn of a class shows its steps and its length. Later turns aim a crash at them.
         if let Some((steps, took)) = self.known.get(&maintenance.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)
         {
@@ -70,6 +74,7 @@ impl RoundSource for Maintenance {
             }
             composer.add(&mut round, crash);
         }
+
         run.fit(round)
     }
 

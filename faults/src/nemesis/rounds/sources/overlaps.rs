@@ -62,26 +62,31 @@ pub(super) fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Opt
     // Otherwise the nodes would wait for TCP to retransmit.
     cut.heal = Some(Heal::Cut);
     composer.add_load(&mut cut, LoadMix::Growth);
+
     let settings = composer.settings_of(&cut);
     let failover = composer.failover;
     let is_claimed = settings.nodes >= 3 && settings.budget.survives_outage(settings.nodes);
     if !is_claimed || failover * LEAST_FAILOVERS > settings.work {
         return None;
     }
+
     let overlap = composer.random.between(failover, failover * 2);
     let (leader_away, followers_away) = match first_back {
         FirstBack::Leader => (overlap, overlap + failover * 2),
         FirstBack::Followers => (overlap + failover * 5 / 2, overlap),
     };
+
     let duration = whole_milliseconds(leader_away);
     let mut round = composer.round(&Entry { duration, ..cut.clone() }, &[Target::Leader])?;
     let mut absence = composer.entry(&promotion::CLASSES, Some(&cut))?;
+    // Only a class that has a way to heal takes that of the cut.
     absence.heal = absence.heal.and(cut.heal);
     let duration = whole_milliseconds(followers_away);
     composer.add(&mut round, Entry { id: 2, duration, target: Target::Followers, ..absence });
     if first_back == FirstBack::Leader {
         return Some(round);
     }
+
     depose_next(composer, &mut round, overlap..leader_away, failover * 3);
     // The first leader is back, and has just met its second successor.
     if failover * LEAST_FAILOVERS * 3 <= settings.work {

@@ -63,6 +63,7 @@ impl Strikes {
         let crashes = registry::by_name(&strike.fault)?.tests_crashes();
         let settings = composer.settings_of(&strike);
         let random = &mut composer.random;
+
         let is_single_node = settings.nodes == 1;
         let loses_power = strike.fault == POWER_LOSS;
         let in_restart = crashes && random.chance(if is_single_node { 30 } else { 15 });
@@ -73,6 +74,7 @@ impl Strikes {
         if wanted.is_empty() {
             return None;
         }
+
         self.awaited = Default::default();
         let mut aim = if in_restart {
             aim_at_restart(wanted, catalog)
@@ -89,11 +91,13 @@ impl Strikes {
             PowerLoss::set_torn(&mut strike.how, Torn::Subset);
         }
         strike.set_aim(Some(&aim));
+
         let keeps_duration =
             crashes && (is_single_node || in_restart || explores_cluster || random.chance(80));
         if !keeps_duration {
             strike.duration = whole_milliseconds(composer.failover * 2);
         }
+
         // Other nodes repair what a single one loses.
         let may_hit_several = crashes && !in_restart && !is_single_node;
         let may_hit_all =
@@ -104,6 +108,7 @@ impl Strikes {
             (if may_hit_all { 40 } else { 0 }, Target::All),
         ];
         let target = random.weighted(&targets)?;
+
         let mix = if random.chance(75) { LoadMix::Growth } else { LoadMix::Contention };
         composer.add_load(&mut strike, mix);
         composer.round(&strike, &[target, Target::One])

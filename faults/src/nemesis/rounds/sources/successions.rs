@@ -41,6 +41,7 @@ impl RoundSource for Successions {
         if !has_failovers || scope.nodes.len() < 2 || leaders < 2 {
             return None;
         }
+
         let mut settings = composer.settings_of(pattern);
         settings.classes.retain(|class| {
             let mut patterns = composer.patterns.iter();
@@ -50,12 +51,14 @@ impl RoundSource for Successions {
             composer.pick(&[LeaderReturn::AfterElection, LeaderReturn::DuringElection])?;
         let mut entries =
             succession(leaders, returns, composer.failover, &settings, &mut composer.random);
+
         // A stale read shows on a busy key, and a lost write on a key that is not overwritten soon.
         let mix = composer.pick(&[LoadMix::Contention, LoadMix::Growth, LoadMix::Growth])?;
         for entry in &mut entries {
             composer.add_load(entry, mix);
             entry.copy_kind(pattern);
         }
+
         let length = entries.iter().map(Entry::latest_end).max()?;
         let proposal = run.fit(entries)?;
         self.played += length;

@@ -46,6 +46,7 @@ fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry
     if !is_claimed || turn > settings.work / LONGEST_PART {
         return None;
     }
+
     composer.random.shuffle(&mut nodes);
     let leader = scope.leader();
     // The leader comes last, so that it is among the absent nodes.
@@ -56,16 +57,19 @@ fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry
     let restarted = if composer.random.chance(60) { up_to_date } else { &[] };
     // How long the outdated nodes miss writes.
     let lag = if restarted.is_empty() && leader.is_some() { SERVICE } else { turn };
+
     // Two power losses cannot overlap.
     let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
     let mut witness_crash = composer.entry(&classes, Some(&kill))?;
     if witness_crash.fault == POWER_LOSS {
         PowerLoss::set_sync_delay(&mut witness_crash.how, SLOW_SYNC);
     }
+
     let witnesses_crash_at = LEAD_IN + lag;
     let swap_at = LEAD_IN + lag + SLOW_SYNC * 3;
     // The outdated nodes start first, so that they are likely to campaign first.
     let head_start = whole_milliseconds(composer.failover / 2).max(BRIEF);
+
     let mut round = Vec::new();
     for (nodes, pattern, time, duration) in [
         (outdated, &kill, LEAD_IN, swap_at - LEAD_IN + BRIEF),

@@ -135,10 +135,12 @@ impl Claim {
                 "{new} leads term {new_term} without entry {commit}, which {member} had committed in term {term}"
             ));
         }
+
         let may_have_quorum = self.lacking.len() * 2 < voters.len().max(1);
         if may_have_quorum {
             return None;
         }
+
         let lacking: Vec<String> = self.lacking.iter().map(Member::to_string).collect();
         let lacking =
             format!("{} of {} voters ({})", lacking.len(), voters.len(), lacking.join("; "));
@@ -189,17 +191,20 @@ fn inconsistency(state: &RaftState) -> Option<String> {
             state.applied
         ));
     }
+
     let furthest = commit.max(state.durable);
     if furthest > last {
         return Some(format!(
             "{member} counts entry {furthest} as committed or on disk, but its log ends at entry {last}"
         ));
     }
+
     if last_term < commit_term {
         return Some(format!(
             "the log of {member} has entry {last} of term {last_term} after entry {commit} of term {commit_term}"
         ));
     }
+
     let vote = state.stored_vote?;
     if state.stored_term != term || state.vote == Some(vote) {
         return None;

@@ -26,6 +26,7 @@ impl ShardObserver {
         let mut request = HandoverRequest { is_split, key, members };
         let deadline = Instant::now() + START_LIMIT;
         let map_before = self.map();
+
         // The error of the last request whose outcome is unknown.
         let mut unknown_outcome = None;
         loop {
@@ -35,6 +36,7 @@ impl ShardObserver {
             {
                 return Ok(group);
             }
+
             let answer = match self.map_leader().and_then(|node| self.deployment.address(node)) {
                 Some(address) => {
                     let limit = CALL_LIMIT + self.deployment.travel_time();
@@ -42,6 +44,7 @@ impl ShardObserver {
                 }
                 None => Err(HandoverError::Busy("no node leads".to_owned())),
             };
+
             match answer {
                 Ok(group) => return Ok(group),
                 // Another fault may have removed one of the nodes, so ask again without naming any.
@@ -140,6 +143,7 @@ mod tests {
             key: key.to_owned(),
             members: Vec::new(),
         };
+
         assert_eq!(new_group(&before, &now, &request(true, "t")), Some(3));
         assert_eq!(new_group(&now, &now, &request(true, "t")), None);
         assert_eq!(new_group(&before, &now, &request(false, "t")), None);

@@ -71,6 +71,7 @@ impl ShardObserver {
             comparison: Mutex::default(),
             tasks: Mutex::default(),
         });
+
         let nodes = deployment.nodes().into_iter();
         let start = Instant::now();
         *observer.tasks.lock() =
@@ -113,6 +114,7 @@ impl ShardObserver {
             // A connection that fell silent may stay silent after the node has recovered.
             *connection = answer.is_some().then_some((address, reader));
         }
+
         // The lock keeps the lines in the order of the updates.
         let mut view = self.view.lock();
         let has_answered = answer.is_some();
@@ -121,6 +123,7 @@ impl ShardObserver {
             events.extend(view.lasting(node, self.recorder.now()));
         }
         events.into_iter().for_each(|event| self.write(event));
+
         let now = self.recorder.now();
         let are_settled = view.has_leaders() && !view.has_lasting_transactions(now);
         self.recorder.recovery().step(now, Input::ShardsSettled(are_settled));
@@ -182,6 +185,7 @@ impl Groups for ShardObserver {
             let mut first_unfinished = None;
             // The shards are stuck if every node answers every poll, and the same thing stays unfinished.
             let mut is_stuck = true;
+
             let unfinished = loop {
                 let live = self.deployment.live();
                 for node in self.deployment.nodes() {
@@ -190,6 +194,7 @@ impl Groups for ShardObserver {
                     let has_answered = self.poll(node, &mut connection, with_digests).await;
                     is_stuck &= has_answered;
                 }
+
                 let unfinished = self.view.lock().unfinished(&live);
                 is_stuck &= unfinished.is_some()
                     && *first_unfinished.get_or_insert_with(|| unfinished.clone()) == unfinished;
@@ -198,6 +203,7 @@ impl Groups for ShardObserver {
                 }
                 sleep(DIGEST_PERIOD / 5).await;
             };
+
             self.write(ShardEvent::End { unfinished, is_stuck });
         })
     }

@@ -102,6 +102,7 @@ impl ShardView {
         let NodeShards { map, replicas } = answer.unwrap_or_default();
         let mut events = Vec::new();
         self.versions.insert(node, map.version);
+
         // A missing answer has version 0.
         if map.version >= self.map.version.max(1) && map != self.map {
             if self.founding_shards == 0 {
@@ -111,6 +112,7 @@ impl ShardView {
             self.transit = None;
             events.push(ShardEvent::Map { node, map });
         }
+
         // Take out all earlier reports of this node, so that a replica that it no longer reports disappears.
         let earlier = self.take_reports(node);
         for replica in replicas {
@@ -118,6 +120,7 @@ impl ShardView {
             if replica.leads {
                 self.note_leader(&replica, old);
             }
+
             let state = |report: &ReplicaReport| {
                 (report.leads, report.term, report.leader, report.phase.clone())
             };
@@ -163,6 +166,7 @@ impl ShardView {
         {
             events.push(ShardEvent::Map { node, map: self.map.clone() });
         }
+
         let shards = &self.map.shards;
         self.busy.retain(|group, _| shards.iter().any(|shard| shard.group == *group));
         for replica in self.leader_reports(node) {
@@ -170,6 +174,7 @@ impl ShardView {
                 self.busy.remove(&replica.group);
                 continue;
             }
+
             let spell = self.busy.entry(replica.group).or_insert(Spell::new(now));
             if spell.take_line(now) {
                 let replica =
@@ -347,7 +352,9 @@ mod tests {
             let lines = view.lasting(NodeId(node), second(at)).len();
             (lines, view.has_lasting_transactions(second(at)))
         };
+
         assert_eq!([poll(1, 1, 1), poll(1, 4, 3)], [(0, false); 2]);
+        // The transactions have now lasted long, and get at most one line at a time.
         assert_eq!(
             [poll(1, 5, 1), poll(1, 5, 1), poll(1, 6, 1)],
             [(1, true), (0, true), (1, true)]
@@ -365,11 +372,14 @@ mod tests {
             view.refocus();
             *leaders.entry(view.focused_leader()).or_insert(0) += 1;
         }
+
         assert_eq!(Vec::from_iter(leaders.keys().copied()), [None, Some(NodeId(2))]);
         assert!(leaders[&Some(NodeId(2))] > 60, "{leaders:?}");
         assert_eq!((view.prepared(), view.shard_of(NodeId(1)).unwrap().group), (500, 1));
+
         answer(&mut view, 1, |replica| replica.keys = u64::from(!replica.leads));
         assert_eq!(view.shard_of(NodeId(1)).unwrap().group, 2, "group 1 has no keys");
+
         view.focus = Some("m".to_owned());
         answer(&mut view, 1, |replica| replica.term = 3);
         answer(&mut view, 2, |replica| replica.term = 3);
@@ -380,11 +390,14 @@ mod tests {
     fn shards_are_at_rest_without_locks_and_when_live_replicas_have_caught_up() {
         let mut view = healthy();
         assert_eq!(view.unfinished(&NODES), None);
+
         answer(&mut view, 1, |replica| replica.applied = u64::from(replica.leads));
         assert_eq!(view.unfinished(&NODES).unwrap(), "n2 did not catch up in group 1");
         assert_eq!(view.unfinished(&NODES[..1]), None);
+
         answer(&mut view, 1, |replica| replica.prepared = 1);
         assert_eq!(view.unfinished(&NODES).unwrap(), "group 1 had transactions that did not end");
+
         view.update(NodeId(1), None);
         assert_eq!(view.unfinished(&NODES).unwrap(), "group 1 had no leader");
     }

@@ -61,6 +61,8 @@ impl<'a, 'run> Burst<'a, 'run> {
             entries: Vec::new(),
             nodes: Vec::new(),
         };
+
+        // The outer action is related to the last fault of the previous burst, if there was one.
         let (earlier, node) = match experience.previous.last() {
             Some(last) => (registry::by_name(&last.fault)?, last.nodes[0]),
             None => (theme.actions.first().copied()?, theme.focus),
@@ -70,15 +72,18 @@ impl<'a, 'run> Burst<'a, 'run> {
         for _ in 0..=burst.composer.random.below(MOST_INNER_ACTIONS) {
             burst.add_related(&theme.actions, outer, burst.nodes[0], Timing::Inside);
         }
+
         // A crash meets another state each time, so it is worth repeating when its pairs are no longer new.
         let crashes =
             Vec::from_iter(theme.actions.iter().copied().filter(|action| is_crash(*action)));
         if burst.last_crash().is_none() && burst.composer.random.chance(85) {
             burst.add_related(&crashes, outer, burst.nodes[0], Timing::Inside);
         }
+
         for &action in &theme.background {
             (0..DRAFTS).find_map(|_| burst.try_to_add_background(action));
         }
+
         burst.aim();
         Some(burst.entries)
     }
@@ -119,6 +124,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             candidates.retain(|node| *node != related);
         }
         let node = self.composer.pick(&candidates)?;
+
         let mut entry = self.draw(action, node, scope.leader())?;
         entry.id = self.entries.len() as u64 + 1;
         entry.trigger = at(match self.entries.first() {
@@ -133,6 +139,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         if !self.is_free(node, &entry, action) {
             return None;
         }
+
         // `same_as` ties an inner action to whichever node the outer action hits when it is played.
         let may_be_tied = !action.is_own() || entry.target == Target::Node(node);
         let hits_one_node = |entry: &Entry| entry.target.size(scope.nodes.len()) == 1;
@@ -186,6 +193,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         let mut draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
         SmallForm::vary(action, &mut draft, self.composer.environment, &mut self.composer.random);
         let mut entry = entry_of(action, draft, settings.nodes, &mut self.composer.random);
+
         let is_leader = leader.map(|leader| leader == node);
         // Faults of many nodes leave little room for others, so they are seldom kept.
         let is_for_many = entry.target.size(settings.nodes) > 1;
@@ -201,6 +209,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             (Target::One | Target::Leader | Target::Follower, _) => Target::Node(node),
             (several, _) => several,
         };
+
         self.draw_duration(action, &mut entry);
         entry.copy_kind(&self.theme.pattern);
         entry.set_load_change(self.theme.load);
@@ -212,6 +221,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         const LONGEST_COMMAND: Duration = WAIT;
         const SHORTEST_CRASH: Duration = BRIEF;
         const SHORTEST_OTHER_FAULT: Duration = LEAD_IN;
+
         // A snapshot or a transfer does its work when it is injected, so it need not last long.
         let is_command = matches!(action.power(), Capability::Snapshot | Capability::Transfer);
         let longest = match self.entries.first() {
@@ -219,6 +229,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             Some(outer) => outer.duration,
             None => self.theme.longest,
         };
+
         let mut least = if action.tests_crashes() { SHORTEST_CRASH } else { SHORTEST_OTHER_FAULT };
         // The theme's limit was drawn on a logarithmic scale, and so is the duration below. Together
         // they would seldom outlast a timeout, so the outer action often gets at least half the limit.
@@ -226,6 +237,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         if is_outer_action && self.composer.random.chance(40) {
             least = least.max(whole_milliseconds(longest / 2));
         }
+
         let has_stated_length = action.is_own() && !action.shortest_duration().is_zero();
         if !has_stated_length {
             entry.duration = self
@@ -284,11 +296,14 @@ impl<'a, 'run> Burst<'a, 'run> {
         };
         let position = self.last_crash().or_else(|| self.entries.iter().rposition(can_strike));
         let Some(position) = position else { return };
+
         let mut entries = self.entries.clone();
         let mut strike = entries.remove(position);
+        // No entry may be tied to one that can be dropped.
         for entry in &mut entries {
             entry.same_as.take_if(|id| *id == strike.id);
         }
+
         if strike.fault == POWER_LOSS {
             // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
             if PowerLoss::has_slow_syncs(&strike.how) && self.composer.random.chance(25) {
@@ -296,12 +311,14 @@ impl<'a, 'run> Burst<'a, 'run> {
             }
             PowerLoss::set_sync_delay(&mut strike.how, Duration::ZERO);
         }
+
         if self.composer.random.chance(60) {
             self.aim_at_rare_step(&mut strike, position);
         }
         if !self.composer.aim_at_usual(&mut strike, &self.log.catalog, WAIT) {
             return;
         }
+
         entries.push(strike);
         if self.is_claimed(&entries) {
             self.entries = entries;

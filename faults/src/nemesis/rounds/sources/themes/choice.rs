@@ -69,6 +69,7 @@ pub(super) fn choose(
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
     let background = draw_background(composer, &classes);
+
     // Leave out the classes that take half of the time that a theme may have, except for crashes.
     let is_useful = |class: &&dyn Fault| {
         let is_quick = experience.cost(*class) < composer.settings.work / FAILOVERS / 2;
@@ -77,10 +78,13 @@ pub(super) fn choose(
     if classes.iter().any(is_useful) {
         classes.retain(is_useful);
     }
+
     // Most themes give a turn to what is new. The others go deep with the core classes, such as a system's own.
     if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
         classes.retain(|class| class.is_core());
     }
+
+    // Prefer a set of actions that was not played lately.
     let mut actions = Vec::new();
     for _ in 0..SIZE_DRAWS {
         actions = most_novel_actions(run, &classes, played)?;
@@ -95,10 +99,12 @@ pub(super) fn choose(
     let affordable = composer.settings.work / FAILOVERS;
     let shortest = composer.failover.max(run.restart.unwrap_or_default() * 2);
     let length = wanted.min(affordable).max(shortest);
+
     // An action should leave time for its repetition, but may always last for a failover.
     let upper_bound = (length / 2).clamp(composer.failover, composer.failover * 4);
     let lower_bound = (composer.failover / 16).max(BRIEF);
     let longest_action = composer.any_magnitude(lower_bound, upper_bound);
+
     // A class may need writes for its first effect, and a rebuilt node to show that it follows.
     let needs_writes = actions
         .iter()

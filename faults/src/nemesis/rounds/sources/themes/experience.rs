@@ -45,20 +45,25 @@ impl Experience {
             |receipt: &Receipt| receipt.planned.is_some_and(|due| due.earliest().is_zero());
         receipts.retain(|receipt| !receipt.nodes.is_empty() && !is_background(receipt));
         receipts.sort_by_key(|receipt| receipt.healed);
+
         for receipt in receipts.iter().filter(|receipt| !receipt.effective) {
             *self.misses.entry(receipt.fault.clone()).or_default() += 1;
         }
+
         for receipt in receipts.iter().filter(|receipt| receipt.effective) {
             for earlier in self.previous.iter().chain(&receipts).filter(|other| other.effective) {
                 remember_pair(played, earlier, receipt);
             }
             self.has_stopped_orderly |=
                 SmallForm::of(&receipt.fault, &receipt.how) == Some(SmallForm::OrderlyStop);
+
+            // The quickest time so far serves as the cost of the class.
             let Some(healed) = receipt.healed else { continue };
             let took = Duration::from_nanos(healed.0.saturating_sub(receipt.injected.0));
             let quickest = self.quickest.entry(receipt.fault.clone()).or_insert(took);
             *quickest = took.min(*quickest);
         }
+
         self.previous = receipts;
         // A restart brings steps of its own, so only a burst without restarts shows the steps of
         // its classes.

@@ -57,6 +57,7 @@ impl RoundSource for Themes {
             self.unproven = None;
             return orderly_stop(run);
         }
+
         let theme = match self.current.take() {
             Some(theme) => theme,
             None => {
@@ -69,6 +70,7 @@ impl RoundSource for Themes {
                 theme
             }
         };
+
         let entries = Burst::compose(&theme, &self.experience, run, log)?;
         let length = entries.iter().map(|entry| entry.duration).max()?;
         let has_sequel = run.elapsed + length < theme.end;
