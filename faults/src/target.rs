@@ -230,7 +230,11 @@ mod tests {
             let mut random = Random::new(seed, 1);
             let one = resolve(Target::Follower, &nodes, Some(NodeId(3)), &none, &mut random);
             let two = resolve(Target::Followers, &nodes, Some(NodeId(3)), &none, &mut random);
-            assert_eq!((one.nodes.len(), two.nodes.len()), (1, 2));
+            assert_eq!(
+                (one.nodes.len(), two.nodes.len()),
+                (1, 2),
+                "two followers are the largest minority of five nodes"
+            );
             assert!(!one.nodes.contains(&NodeId(3)) && !two.nodes.contains(&NodeId(3)));
         }
 
@@ -239,7 +243,7 @@ mod tests {
         assert_eq!(blind.note.as_deref(), Some("no leader was known: any node"));
 
         let alone = resolve(Target::Follower, &nodes[..1], Some(NodeId(1)), &none, &mut random);
-        assert_eq!(alone.nodes, []);
+        assert_eq!(alone.nodes, [], "a single node has no follower");
     }
 
     #[test]
@@ -247,8 +251,12 @@ mod tests {
         let nodes = [1, 2, 3].map(NodeId);
         let avoided =
             |target: Target, leaders| target.avoided(&nodes, &BTreeSet::new(), leaders).len();
-        assert_eq!(avoided(Target::Follower, &nodes[..2]), 2);
-        assert_eq!(avoided(Target::Follower, &nodes), 0);
-        assert_eq!(avoided(Target::Leader, &nodes[..2]), 0);
+        assert_eq!(avoided(Target::Follower, &nodes[..2]), 2, "both leaders are avoided");
+        assert_eq!(avoided(Target::Follower, &nodes), 0, "if all nodes lead, any may be hit");
+        assert_eq!(
+            avoided(Target::Leader, &nodes[..2]),
+            0,
+            "only a target for followers avoids leaders"
+        );
     }
 }

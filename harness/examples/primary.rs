@@ -80,8 +80,9 @@ impl Node {
             }
             "poll" => {
                 let logs = offsets.iter().map(|(key, from)| {
-                    let log = (0..).zip(items(&self.values[key]));
-                    let wanted = log.filter(|(offset, _)| Some(*offset) >= from.as_u64());
+                    let first_offset = from.as_u64().unwrap_or(0);
+                    let log = (0_u64..).zip(items(&self.values[key]));
+                    let wanted = log.filter(|(offset, _)| *offset >= first_offset);
                     (key, json!(Vec::from_iter(wanted.take(POLL_LIMIT))))
                 });
                 json!({"type": "poll_ok", "msgs": logs.collect::<Value>()})

@@ -158,7 +158,15 @@ mod tests {
 
         // Without limits, every extreme is reached.
         assert_eq!(reached(drawn(false, false)), [true; 5]);
-        assert_eq!(reached(drawn(true, false)), [true, false, false, true, true]);
-        assert_eq!(reached(drawn(false, true)), [false, false, true, true, true]);
+        assert_eq!(
+            reached(drawn(true, false)),
+            [true, false, false, true, true],
+            "fixed keys and a fixed rate rule out cold keys and rests"
+        );
+        assert_eq!(
+            reached(drawn(false, true)),
+            [false, false, true, true, true],
+            "a load that needs writes neither omits them nor rests"
+        );
     }
 }

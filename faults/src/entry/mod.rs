@@ -274,7 +274,11 @@ mod tests {
         assert_eq!(stored.class_options(), json!({"orderly": true}));
         assert_eq!(stored.kind(), Some("db"));
         assert_eq!(stored.load_change().map(|load| load.speedup.get()), Some(10));
-        assert_eq!(stored.latest_end(), Duration::from_millis(115));
+        assert_eq!(
+            stored.latest_end(),
+            Duration::from_millis(115),
+            "the wait for the moment adds 100 ms"
+        );
 
         let mut rebuilt = entry(&stored.class_options());
         rebuilt.copy_kind(&stored);

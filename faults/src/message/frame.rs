@@ -142,7 +142,7 @@ mod tests {
     fn what_is_cut_off_and_what_is_no_grpc_is_passed_on_as_it_is() {
         let mut framer = grpc();
         framer.push(&message(10)[..8]);
-        assert_eq!(framer.next(), None);
+        assert_eq!(framer.next(), None, "the message is incomplete");
         assert_eq!(framer.rest(), message(10)[..8]);
 
         // Without the headers of gRPC, the data is not split into messages.

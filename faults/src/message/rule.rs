@@ -158,8 +158,14 @@ mod tests {
         let count =
             |is: &dyn Fn(&MessageFate) -> bool| fates.iter().filter(|fate| is(fate)).count();
 
-        assert!((1800..2200).contains(&count(&|fate| fate.drop)));
-        assert!((2800..3200).contains(&count(&|fate| fate.duplicate)));
+        assert!(
+            (1800..2200).contains(&count(&|fate| fate.drop)),
+            "the rule drops 20% of the messages"
+        );
+        assert!(
+            (2800..3200).contains(&count(&|fate| fate.duplicate)),
+            "the rule duplicates 30% of the messages"
+        );
         let delays = Duration::from_millis(5)..=Duration::from_millis(90);
         assert!(fates.iter().all(|fate| delays.contains(&fate.delay)));
 

@@ -218,7 +218,7 @@ mod tests {
         let mut shared = seen(10);
         shared.add_difference(&seen(10), &seen(12));
         shared.add_difference(&seen(10), &seen(15));
-        assert_eq!(shared, seen(17));
+        assert_eq!(shared, seen(17), "the two runs add 2 and 5 to the 10 that both began with");
     }
 
     #[test]
@@ -269,6 +269,10 @@ mod tests {
         let mut catalog = Catalog::default();
         (0..2 * MOMENT_LIMIT).for_each(|n| catalog.update(&Moment::Log(n.to_string()), |_| ()));
         catalog.update(&Moment::DuringWrite("a".to_owned()), |_| ());
-        assert_eq!(catalog.size(0).seen, MOMENT_LIMIT + 1);
+        assert_eq!(
+            catalog.size(0).seen,
+            MOMENT_LIMIT + 1,
+            "log lines stop at the limit, and the write still gets a place"
+        );
     }
 }

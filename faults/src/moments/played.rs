@@ -71,10 +71,14 @@ mod tests {
 
         (1..LIFE_THEMES).for_each(|_| memory.begin_theme());
         memory.remember("twice".to_owned());
-        assert!(memory.contains("once"));
+        assert!(memory.contains("once"), "its life has one theme left");
 
         memory.begin_theme();
         memory.merge(&earlier);
-        assert_eq!(["once", "twice"].map(|name| memory.contains(name)), [false, true]);
+        assert_eq!(
+            ["once", "twice"].map(|name| memory.contains(name)),
+            [false, true],
+            "only the name that was played again is left"
+        );
     }
 }

@@ -471,7 +471,7 @@ mod tests {
     #[test]
     fn addresses_follow_the_numbers() {
         assert_eq!(address(NodeId(7)), Ipv4Addr::new(10, 77, 0, 7));
-        assert_eq!(address(NodeId(300)), Ipv4Addr::new(10, 77, 1, 44));
+        assert_eq!(address(NodeId(300)), Ipv4Addr::new(10, 77, 1, 44), "300 is 1 * 256 + 44");
     }
 
     #[test]

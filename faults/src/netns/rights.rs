@@ -107,6 +107,7 @@ mod tests {
 
         assert_eq!(send(sender.as_fd(), b"text", &[0; MAX_DESCRIPTORS + 1]), Err(Errno::E2BIG));
         drop(sender);
+        // The sender is closed.
         assert_eq!(receive(other.as_fd(), &mut [0; 8]).unwrap().0, 0, "nobody is there any more");
     }
 }

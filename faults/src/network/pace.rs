@@ -210,7 +210,10 @@ mod tests {
         // A tenth of the 4000 slots stall, and a tenth of those stall again.
         assert!((320..480).contains(&stalled), "{stalled}");
         assert!((20..70).contains(&again), "{again}");
-        assert!(drawn.iter().all(|ms| [0, 200, 400, 800, 1600, 3200].contains(ms)));
+        assert!(
+            drawn.iter().all(|ms| [0, 200, 400, 800, 1600, 3200].contains(ms)),
+            "each retransmission doubles the wait"
+        );
     }
 
     #[test]
@@ -221,7 +224,7 @@ mod tests {
         // Each result says whether the link is held, and when that changes.
         assert_eq!(flap.at(ms(0)), (true, ms(30)));
         assert_eq!(flap.at(ms(30)), (false, ms(100)));
-        assert_eq!(flap.at(ms(129)), (true, ms(130)));
+        assert_eq!(flap.at(ms(129)), (true, ms(130)), "the second period began at 100 ms");
         assert_eq!(FlapPeriod { held: ms(0), free: ms(0) }.at(ms(4)), (true, ms(5)), "never stuck");
     }
 
@@ -230,7 +233,11 @@ mod tests {
         let one = Pace { bytes_per_second: 10, slice_bytes: 5, ..Pace::default() };
         let other = Pace { bytes_per_second: 3, stall_percent: 2, seed: 9, ..Pace::default() };
         let both = one.and(other);
-        assert_eq!((both.bytes_per_second, both.slice_bytes, both.stall_percent), (3, 5, 2));
+        assert_eq!(
+            (both.bytes_per_second, both.slice_bytes, both.stall_percent),
+            (3, 5, 2),
+            "the lower rate wins, and a limit that only one pace has is kept"
+        );
         assert_eq!(Pace::default().and(other), other);
         assert_eq!(other.and(Pace::default()), other);
     }

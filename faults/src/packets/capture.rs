@@ -200,6 +200,10 @@ mod tests {
         assert!(capture.finish().unwrap().full.is_some());
 
         let bytes = std::fs::read(file.path()).unwrap();
-        assert_eq!(packets(&bytes), [("delivered", frame::ip_packet(&frame).unwrap()); 3]);
+        assert_eq!(
+            packets(&bytes),
+            [("delivered", frame::ip_packet(&frame).unwrap()); 3],
+            "three of the nine packets fit into 1000 bytes"
+        );
     }
 }

@@ -276,7 +276,7 @@ mod tests {
         for headers in [&Arp::probe(N1_FRONT, OLD)[..], &datagram(OLD, N1_FRONT)[..44]] {
             let lengths = 0..headers.len();
             let carried = lengths.filter_map(|length| lab.receive(FRONT, &headers[..length]));
-            assert_eq!(carried.count(), 0);
+            assert_eq!(carried.count(), 0, "a frame that ends within its headers is not carried");
         }
     }
 }

@@ -97,7 +97,7 @@ fn a_stream_arrives_whole_despite_repeated_and_reordered_packets() {
 
     assert!(received == sent);
     assert!([1, 2].into_iter().all(|id| network.end(id)[&LINK].affected > 0));
-    assert_eq!(network.totals().overflowed, 0);
+    assert_eq!(network.totals().overflowed, 0, "no packet was lost for lack of room");
 }
 
 #[test]
@@ -161,7 +161,10 @@ fn a_host_without_power_is_silent_and_then_resets_only_what_is_sent_to_it() {
 
     // The port has no `SO_REUSEADDR`, so any socket of the old host would block it.
     let _listener = listen(&network);
-    assert!(!network.namespaces.can_connect(N1, SocketAddrV4::new(address(N2), PORT)));
+    assert!(
+        !network.namespaces.can_connect(N1, SocketAddrV4::new(address(N2), PORT)),
+        "the host has no power yet"
+    );
     network.switch_power(N2, PowerStep::On).unwrap();
 
     busy.write_all(b"?").unwrap();
@@ -203,15 +206,23 @@ fn a_machine_keeps_its_own_folders_and_boot_id_until_its_power_fails() {
 
     let (first, _) = look(N1);
     run(N1, "for at in /run /tmp /dev/shm $N; do printf x >$at/own; done");
-    assert_eq!(look(N1), (first.clone(), "xxx".to_owned()));
-    assert!(look(N2).0 != first && look(N2).1.is_empty());
+    assert_eq!(
+        look(N1),
+        (first.clone(), "xxx".to_owned()),
+        "n1 sees its own file in each of the three folders"
+    );
+    assert!(look(N2).0 != first && look(N2).1.is_empty(), "n2 has its own boot id and folders");
 
     // A node cannot change the real files that it sees.
     run(N1, "mkdir -p $O; echo changed >$O/program; rm -r $O");
     assert_eq!(std::fs::read(other.path().join("program")).unwrap(), b"linked\n");
 
     // A reboot brings a new boot id and empty folders, but keeps the needed folder.
-    assert_eq!(network.switch_power(N1, PowerStep::Reset).unwrap().len(), 7);
+    assert_eq!(
+        network.switch_power(N1, PowerStep::Reset).unwrap().len(),
+        7,
+        "three emptied folders, the boot id, and three effects on the network"
+    );
     assert!(look(N1).0 != first && look(N1).1.is_empty());
     assert_eq!(run(N1, "cat $N/own; cd $N; pwd -P"), format!("x{}\n", needed.path().display()));
 
@@ -233,7 +244,11 @@ fn a_call_to_the_outside_fails_at_once() {
     assert_eq!(socket.recv(&mut [0]).unwrap_err().kind(), ErrorKind::NetworkUnreachable);
 
     let totals = network.totals();
-    assert_eq!((totals.delivered, totals.outside.len()), (0, 2));
+    assert_eq!(
+        (totals.delivered, totals.outside.len()),
+        (0, 2),
+        "both destinations are noted, and nothing is delivered"
+    );
 }
 
 #[test]

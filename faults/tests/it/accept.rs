@@ -58,7 +58,7 @@ async fn a_call_that_hangs_is_answered_after_the_heal() {
     let passage = after.counters[&link(1, 2)].since(&before.counters[&link(1, 2)]);
     // One caller retried after a second, and the other has tried once.
     assert!(passage.unanswered >= 2, "{passage:?}");
-    assert_eq!((passage.opened, passage.dialled), (0, 0));
+    assert_eq!((passage.opened, passage.dialled), (0, 0), "no call has reached the proxy");
 
     let mut late = soon("connect", caller).await.unwrap().unwrap();
     let mut reached = lab.accept(2).await;
@@ -145,7 +145,11 @@ async fn a_call_is_accepted_and_reset() {
     }
 
     crosses(&mut dialler, &mut target, b"connected").await;
-    assert_eq!((lab.counters(1, 2).refused, lab.counters(1, 2).opened), (1, 1));
+    assert_eq!(
+        (lab.counters(1, 2).refused, lab.counters(1, 2).opened),
+        (1, 1),
+        "the new call was refused, and only the first was opened"
+    );
 
     lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     lab.pair(1, 2).await;

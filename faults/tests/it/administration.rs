@@ -71,11 +71,14 @@ async fn leadership_moves_to_a_node_that_does_not_lead() {
     let stage = FakeEnvironment::new(3);
     let receipt = play_fault(&stage, "transfer", Target::Follower).await;
     assert!(receipt.effective, "{}", receipt.reason);
-    assert_ne!(receipt.nodes, [NodeId(2)]);
+    assert_ne!(receipt.nodes, [NodeId(2)], "n2 is the leader");
 
     let stage = FakeEnvironment::new(3);
     stage.fail("transfer", 1);
-    assert!(!play_fault(&stage, "transfer", Target::Follower).await.effective);
+    assert!(
+        !play_fault(&stage, "transfer", Target::Follower).await.effective,
+        "the transfer has failed"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,10 +87,17 @@ async fn one_node_without_a_snapshot_spoils_no_other() {
     stage.fail("snapshot", 1);
     let receipt = play_fault(&stage, "snapshot", Target::All).await;
     assert!(receipt.effective, "{}", receipt.reason);
-    assert_eq!(receipt.evidence["taken"].as_array().unwrap().len(), 2);
+    assert_eq!(
+        receipt.evidence["taken"].as_array().unwrap().len(),
+        2,
+        "one of the three snapshots has failed"
+    );
 
     stage.fail("snapshot", 3);
-    assert!(!play_fault(&stage, "snapshot", Target::All).await.effective);
+    assert!(
+        !play_fault(&stage, "snapshot", Target::All).await.effective,
+        "all three snapshots have failed"
+    );
 }
 
 #[tokio::test(start_paused = true)]

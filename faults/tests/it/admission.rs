@@ -34,7 +34,11 @@ async fn a_dead_node_shrinks_faults_or_has_them_skipped() {
 
     let hit: Vec<_> =
         receipts.iter().map(|receipt| (receipt.nodes.len(), receipt.effective)).collect();
-    assert_eq!(hit, [(1, true), (1, true), (0, false)]);
+    assert_eq!(
+        hit,
+        [(1, true), (1, true), (0, false)],
+        "a minority shrinks to one node, and `all` is skipped"
+    );
     let why = "n2 was still down, and the system survives the loss of 2";
     assert_eq!(receipts[1].note, Some(format!("shrunk to 1: {why}")));
     assert_eq!(receipts[2].reason, format!("skipped: {why}"));
@@ -51,8 +55,16 @@ async fn a_node_that_restarts_slowly_counts_until_it_is_back() {
 
     let skipped: Vec<bool> =
         receipts.iter().map(|receipt| receipt.reason.starts_with("skipped")).collect();
-    assert_eq!(skipped, [false, true, true, false]);
-    assert_eq!(environment.seen.lock().unwrap().most_down, 1);
+    assert_eq!(
+        skipped,
+        [false, true, true, false],
+        "the killed node is still down at 5 s and 6 s, and is back at 12 s"
+    );
+    assert_eq!(
+        environment.seen.lock().unwrap().most_down,
+        1,
+        "three nodes survive the loss of only one"
+    );
 }
 
 #[tokio::test(start_paused = true)]

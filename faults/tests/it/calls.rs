@@ -204,12 +204,12 @@ async fn a_held_vote_waits_for_a_rival_and_the_rival_for_the_end_of_the_stop() {
     let first = watched.call(LINK, MESSAGE.to_vec()).await;
     watched.await_events(1).await;
     sleep(QUIET).await;
-    assert_eq!(watched.arrivals(), 0);
+    assert_eq!(watched.arrivals(), 0, "a single request is held");
 
     let _second = watched.call(RIVAL, MESSAGE.to_vec()).await;
     watched.await_events(3).await;
     sleep(QUIET).await;
-    assert_eq!(watched.arrivals(), 1);
+    assert_eq!(watched.arrivals(), 1, "the second request waits for the end of the stop");
     let sightings = watched.relays.watch(LINK.to, &WatchCommand::Release);
     assert_eq!(sightings.reached, Some((0, Moment::Vote)));
 
@@ -220,7 +220,10 @@ async fn a_held_vote_waits_for_a_rival_and_the_rival_for_the_end_of_the_stop() {
     };
     assert_eq!(Vec::from_iter(events.iter().filter_map(candidate)), [LINK.from, RIVAL.from]);
     watched.relays.end(1);
-    assert!(!soon("the end of the call", first).await.unwrap());
+    assert!(
+        !soon("the end of the call", first).await.unwrap(),
+        "the caller never gets the withheld answer"
+    );
 }
 
 #[tokio::test]
@@ -235,7 +238,7 @@ async fn after_the_moment_append_no_further_append_leaves_the_leader() {
     }
 
     let mut held = watched.call(LINK, append).await;
-    assert!(timeout(QUIET, &mut held).await.is_err());
+    assert!(timeout(QUIET, &mut held).await.is_err(), "the stop holds the next append");
     let sightings = watched.relays.watch(LINK.to, &WatchCommand::Report);
     assert_eq!(sightings.seen, [(Moment::Ack, 1)].into());
 

@@ -108,7 +108,11 @@ fn every_function_tells_the_stepped_time_and_is_counted() {
         clock.set(Skew::default()).unwrap();
         assert!(reader.is_ahead_by(Skew::default()));
         let reading = clock.reading();
-        assert_eq!((reading.wall_off, reading.steady_off), (4 * turn, 0));
+        assert_eq!(
+            (reading.wall_off, reading.steady_off),
+            (4 * turn, 0),
+            "each turn reads the wall clock four times, and a step leaves the steady clocks alone"
+        );
     }
 }
 
@@ -153,7 +157,7 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
 
         clock.set(Skew::default()).unwrap();
         let after = clock.reading();
-        assert_eq!(after.steady_off - before.steady_off, 2);
+        assert_eq!(after.steady_off - before.steady_off, 2, "two of the three clocks are steady");
         assert_eq!(after.steady_ahead_ns > before.steady_ahead_ns, rate_ppm > 0);
         assert!(reader.is_ahead_by(Skew::default()));
         // A slow answer would hide a remainder, from which the next drift would start.
@@ -163,7 +167,11 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
         });
     }
 
-    assert_ne!(reader.ask("entry 0"), original);
+    assert_ne!(
+        reader.ask("entry 0"),
+        original,
+        "the vDSO stays patched for a while after the drift"
+    );
     eventually(|| reader.ask("entry 0") == original);
 }
 
@@ -186,7 +194,7 @@ fn no_thread_sees_time_go_back_or_loses_a_signal_while_the_rate_changes() {
         }
     }
 
-    assert_eq!(reader.ask("back 0"), 0);
+    assert_eq!(reader.ask("back 0"), 0, "no thread has seen the time go back");
     eventually(|| reader.ask("signals 0") == signals);
     assert!(clock.reading().steady_off > 0);
 }

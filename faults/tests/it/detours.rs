@@ -65,7 +65,11 @@ impl Hosts {
 #[tokio::test]
 async fn other_protocols_pass_untouched_also_after_a_power_loss() {
     let Some(hosts) = Hosts::start() else { return };
-    assert_eq!(hosts.dial(LINK.from).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+    assert_eq!(
+        hosts.dial(LINK.from).await.unwrap_err().kind(),
+        io::ErrorKind::ConnectionRefused,
+        "the target does not listen yet"
+    );
     hosts.network.switch_power(LINK.from, PowerStep::Reset).unwrap();
     let listener = hosts.listen();
     hosts.begin(MessageRule { drop_request: 1.0, ..MessageRule::default() });
@@ -95,7 +99,7 @@ async fn other_protocols_pass_untouched_also_after_a_power_loss() {
         assert_eq!(end.kind(), io::ErrorKind::ConnectionReset);
     }
 
-    assert!(hosts.relays.end(1).is_empty());
+    assert!(hosts.relays.end(1).is_empty(), "no message was touched");
     let untouched = [(PORT, "TLS"), (PORT, "a protocol other than HTTP/2")];
     assert_eq!(hosts.relays.untouched(), BTreeSet::from(untouched));
 }
@@ -127,9 +131,12 @@ async fn a_stream_has_no_holes_or_repeats_and_clients_on_the_same_port_are_spare
 
     hosts.begin(MessageRule { drop_request: 0.1, ..MessageRule::default() });
     soon("a count", hosts.caller(CLIENTS).await.count(messages.clone())).await.unwrap();
-    assert!(seen() == messages);
-    assert!(soon("the break", peer.count(messages.clone())).await.is_err());
-    assert!(messages.starts_with(&seen()));
+    assert!(seen() == messages, "the rule does not apply to clients");
+    assert!(
+        soon("the break", peer.count(messages.clone())).await.is_err(),
+        "a lost message breaks the stream"
+    );
+    assert!(messages.starts_with(&seen()), "what arrived before the break has no hole");
 }
 
 #[tokio::test]

@@ -239,7 +239,7 @@ fn after_a_failed_sync_the_new_bytes_are_in_memory_alone() {
     assert_eq!(evicted.read(4, 0, 30_000).unwrap(), left);
 
     let lost = tree.lose(Torn::Subset, &mut Random::new(1, 1));
-    assert_eq!((lost.bytes, lost.torn_bytes), (30_000, 0));
+    assert_eq!((lost.bytes, lost.torn_bytes), (30_000, 0), "the failed sync has written nothing");
     assert_eq!(tree.read(4, 0, 30_000).unwrap(), left);
 }
 
@@ -543,15 +543,19 @@ fn a_full_disk_takes_what_has_its_place() {
     let file = tree.create(ROOT, "a", 0o644).unwrap();
     tree.allocate(file, (0, 8192), false).unwrap();
     tree.fill(true);
-    assert_eq!(tree.write(file, 8000, &[1; 200]), Err(Errno::ENOSPC));
+    assert_eq!(
+        tree.write(file, 8000, &[1; 200]),
+        Err(Errno::ENOSPC),
+        "the write ends beyond the two allocated pages"
+    );
     assert_eq!(tree.read(file, 8000, 500).unwrap(), [0; 192], "nothing of it was written");
-    assert_eq!(tree.write(file, 0, &[1; 8192]), Ok(()));
+    assert_eq!(tree.write(file, 0, &[1; 8192]), Ok(()), "both pages are allocated");
     tree.resize(file, 4096).unwrap();
     assert_eq!(tree.write(file, 4096, &[1; 10]), Ok(()), "what was given back can be taken");
 
     tree.fill(false);
     assert_eq!(tree.allocate(file, (4096, 8192), true), Ok(()));
-    assert_eq!(tree.attributes(file).unwrap().size, 4106);
+    assert_eq!(tree.attributes(file).unwrap().size, 4106, "the allocation keeps the size");
     assert_eq!(tree.write(file, 12_288, &[1]), Err(Errno::ENOSPC), "the whole of it is taken");
 }
 
@@ -612,7 +616,8 @@ fn a_sweep_frees_what_has_no_name_and_changes_no_outcome() {
         swept.sweep(|_| false);
         assert_eq!(
             (4..104).filter(|file| swept.attributes(*file).is_ok()).count(),
-            named(&swept).len()
+            named(&swept).len(),
+            "only the files with a name are left"
         );
     }
 }

@@ -195,7 +195,11 @@ async fn a_power_loss_waits_for_its_crash_point_but_not_for_ever() {
         let receipt = play(&stage, Entry { how, ..entry("power-loss", Target::One) }).await;
         assert!(asked(&stage)[2].starts_with("tell n1 HangAfterRename"), "{}", stage.log_text());
         let waited = (receipt.in_effect.unwrap().0 - receipt.injected.0) / 1_000_000;
-        assert_eq!(receipt.evidence["crash_points"] == json!(["n1"]), !is_idle);
+        assert_eq!(
+            receipt.evidence["crash_points"] == json!(["n1"]),
+            !is_idle,
+            "an idle disk never reaches its crash point"
+        );
         assert!(wait_ms.contains(&waited), "{waited} ms");
     }
 }

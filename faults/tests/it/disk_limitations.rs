@@ -89,6 +89,7 @@ fn syncfs_on_a_bad_descriptor_keeps_nothing() {
             let call = format!("assert libc.syncfs({descriptor}) == -1");
             let Some(mut mounted) = run_node(&call) else { return };
             mounted.tell(LOSE).unwrap();
+            // A call that fails makes nothing durable.
             assert_eq!(std::fs::read(mounted.path("log")).unwrap(), b"", "{descriptor}");
         }
     });

@@ -133,7 +133,11 @@ async fn fin_and_rst_wait_behind_the_bytes() {
         if ends_by_reset {
             is_reset(&mut target).await;
         } else {
-            assert_eq!(soon("the end", target.read(&mut got)).await.unwrap(), 0);
+            assert_eq!(
+                soon("the end", target.read(&mut got)).await.unwrap(),
+                0,
+                "the stream ends after the held bytes"
+            );
         }
     }
 }
@@ -154,7 +158,7 @@ async fn an_end_with_nothing_before_it_waits_too() {
             drop(dialler);
         }
         is_silent(&mut target).await;
-        assert_eq!(lab.counters(1, 2).ends, before);
+        assert_eq!(lab.counters(1, 2).ends, before, "the end is held");
 
         release(&lab).await;
         if ends_by_reset {
@@ -212,7 +216,11 @@ async fn a_new_connection_hangs_until_the_heal() {
     assert!(!lab.is_reached(2).await, "the target was dialled across the cut");
 
     let counters = lab.counters(1, 2);
-    assert_eq!((counters.dialled, counters.hung, counters.opened), (1, 1, 0));
+    assert_eq!(
+        (counters.dialled, counters.hung, counters.opened),
+        (1, 1, 0),
+        "the call came and hangs, and the target was not dialled"
+    );
 
     release(&lab).await;
     let mut target = lab.accept(2).await;
@@ -249,7 +257,7 @@ async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
     for stream in [&mut dialler, &mut target, &mut hung] {
         is_reset(stream).await;
     }
-    assert_eq!(lab.counters(1, 2).reset, 2);
+    assert_eq!(lab.counters(1, 2).reset, 2, "the open connection and the one that hung");
 
     lab.emptied().await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
@@ -314,5 +322,9 @@ async fn one_client_is_cut_off_by_its_connection() {
 
     release(&lab).await;
     soon("bytes", target.read_exact(&mut [0; 4])).await.unwrap();
-    assert_eq!(lab.proxies.client_counters(node(1)).unwrap().inward.held_bytes, 4);
+    assert_eq!(
+        lab.proxies.client_counters(node(1)).unwrap().inward.held_bytes,
+        4,
+        "only the four bytes of `held` have waited"
+    );
 }

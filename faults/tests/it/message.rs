@@ -285,7 +285,7 @@ async fn a_rule_begins_and_ends_and_counts_only_if_something_came_of_it() {
     let golden = "0 n2 leads\n  100 start message 1\n  100 rule 1 on 4 links, seed 5, drops 0.25\n \
                   1000 no rule 1\n 1000 end message 1\n 1000 hold []";
     assert_eq!(log.trim(), golden);
-    assert!(!receipt.effective);
+    assert!(!receipt.effective, "a rule that meets no message has no effect");
     assert_eq!(receipt.reason, "no message came");
 
     let late = MessageCounts { requests: 9, delayed: 9, ..MessageCounts::default() };
@@ -364,7 +364,7 @@ async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_ca
     let noticed = std::time::Instant::now();
     stand_still_until(|| noticed.elapsed() > QUIET);
     let ended = tokio::time::timeout(QUIET, answers.message()).await;
-    assert!(ended.unwrap().is_err());
+    assert!(ended.unwrap().is_err(), "the caller learns of the end at once");
 }
 
 #[tokio::test(start_paused = true)]

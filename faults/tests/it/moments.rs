@@ -43,7 +43,11 @@ async fn a_fault_hits_the_first_node_of_its_target_that_logs_the_line() {
         );
         assert_eq!(receipt.strike().unwrap().describe(), "within 14 ms after the log line `saved`");
     }
-    assert_eq!(kill_at(&cluster(lines), "n2", &["log saved"], false).await, None);
+    assert_eq!(
+        kill_at(&cluster(lines), "n2", &["log saved"], false).await,
+        None,
+        "n2 logs the line only before the fault is due"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,7 +67,11 @@ async fn a_restart_is_struck_only_if_its_moment_comes() {
         let environment = cluster([(300, 2, line)]);
         let receipt = kill_at(&environment, "n2", &["log recovered"], true).await.unwrap();
         assert_eq!(environment.log_text().matches("kill n2").count(), kills);
-        assert_eq!((receipt.effective, receipt.strike().is_some()), (true, kills == 2));
+        assert_eq!(
+            (receipt.effective, receipt.strike().is_some()),
+            (true, kills == 2),
+            "the fault is effective either way, and is a strike only if it killed again"
+        );
         assert!(environment.seen.lock().unwrap().down.is_empty());
     }
 }
@@ -198,8 +206,16 @@ async fn maintenance_and_elections_are_struck_only_within_the_claim() {
         let (environment, receipts) = explore_without(&[], crash, Vec::new()).await;
         let count = |line| receipts.iter().filter(|receipt| is_struck_at(receipt, line)).count();
         assert!(count("compacting") > 10, "{}", count("compacting"));
-        assert_eq!(count("campaigning") > 0, crash == 3);
-        assert_eq!(environment.seen.lock().unwrap().most_down > 1, crash == 3);
+        assert_eq!(
+            count("campaigning") > 0,
+            crash == 3,
+            "only a system that survives the crash of all has its elections struck"
+        );
+        assert_eq!(
+            environment.seen.lock().unwrap().most_down > 1,
+            crash == 3,
+            "otherwise at most one node is down at a time"
+        );
     }
 }
 
@@ -250,6 +266,6 @@ async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
                 && to.as_seconds() - from.as_seconds() > 9.0
                 && receipts.iter().all(|receipt| !(from..to).contains(&receipt.injected))
         });
-        assert!(has_stretch);
+        assert!(has_stretch, "a stretch of contention without faults is played");
     }
 }

@@ -169,7 +169,11 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
         assert_eq!(fs::read(mounted.path("a")).unwrap(), b"before\0\0\0\0\0");
 
         mounted.tell(DiskCommand::Fill).unwrap();
-        assert_eq!(file.write_all_at(b"BEFORE", 0).ok(), Some(()));
+        assert_eq!(
+            file.write_all_at(b"BEFORE", 0).ok(),
+            Some(()),
+            "an overwrite needs no new space"
+        );
         // The kernel may split a write. If a first part fitted, the rest would be refused twice.
         let full = file.write_all_at(&[1; 9000], 4096).unwrap_err();
         assert_eq!(full.raw_os_error(), Some(Errno::ENOSPC as i32));
@@ -195,8 +199,16 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
         assert!(hung.join().unwrap() >= healed, "it ended before the disk did");
 
         let figures = answer.figures;
-        assert_eq!((figures.failed_syncs, figures.slow_syncs, figures.held), (1, 1, 1));
-        assert_eq!((figures.refused, figures.overflowed), (1, 0));
+        assert_eq!(
+            (figures.failed_syncs, figures.slow_syncs, figures.held),
+            (1, 1, 1),
+            "each of these faults has met one call"
+        );
+        assert_eq!(
+            (figures.refused, figures.overflowed),
+            (1, 0),
+            "one write was refused, and none went beyond the limit"
+        );
     });
 }
 
@@ -217,7 +229,10 @@ fn a_process_on_a_hung_disk_can_be_killed() {
         assert!(child.try_wait().unwrap().is_none(), "it waits");
         kill(&mut child);
         mounted.tell(DiskCommand::Heal).unwrap();
-        assert!(fs::read_dir(mounted.place.path()).unwrap().next().is_none());
+        assert!(
+            fs::read_dir(mounted.place.path()).unwrap().next().is_none(),
+            "the killed process's request was not carried out"
+        );
     });
 }
 
@@ -231,7 +246,10 @@ fn a_broken_disk_fails_every_sync_of_new_data_until_it_is_healed() {
         mounted.tell(DiskCommand::FailEverySync).unwrap();
         for _ in 0..3 {
             file.write_all(b"new").unwrap();
-            assert!(file.sync_data().is_err() && file.sync_data().is_ok());
+            assert!(
+                file.sync_data().is_err() && file.sync_data().is_ok(),
+                "the retry has no new data, so it succeeds"
+            );
         }
 
         mounted.tell(DiskCommand::Heal).unwrap();
@@ -252,7 +270,7 @@ fn a_failed_sync_can_be_aimed_at_a_new_file() {
             file.write_all(b"data").unwrap();
             file.sync_data().is_ok()
         });
-        assert_eq!(succeeded, [true, false, true]);
+        assert_eq!(succeeded, [true, false, true], "only the first sync of the new file fails");
     });
 }
 
@@ -272,7 +290,11 @@ fn a_disk_stops_at_its_crash_point() {
         while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
             assert!(!writer.is_finished(), "the disk never stopped");
         }
-        assert_eq!(mounted.tell(DiskCommand::Look).unwrap().figures.syncs, syncs + 4 + 2);
+        assert_eq!(
+            mounted.tell(DiskCommand::Look).unwrap().figures.syncs,
+            syncs + 4 + 2,
+            "four syncs before the rename, and two after it"
+        );
         mounted.tell(DiskCommand::Heal).unwrap();
         writer.join().unwrap();
     });
@@ -319,7 +341,7 @@ os.fsync(os.open('.', os.O_RDONLY))
         for name in ["sync", "dsync", "direct", "mapped", "copied", "linked", "symbolic"] {
             assert_eq!(fs::read(mounted.path(name)).unwrap(), [b'x'; 4096], "{name}");
         }
-        assert_eq!(fs::read(mounted.path("lost")).unwrap(), b"");
+        assert_eq!(fs::read(mounted.path("lost")).unwrap(), b"", "this file was never synced");
         assert_eq!(answer.digest, Some(Image::of(mounted.place.path()).unwrap().digest()));
     });
 }
@@ -441,7 +463,7 @@ fn a_listener_carries_out_and_holds_sync_and_syncfs() {
             assert_eq!(lose_and_read(&mut mounted), [content; 2]);
         }
         assert!(write_and_call(&mounted, "bad", is_unrestricted).status().unwrap().success());
-        assert_eq!(lose_and_read(&mut mounted)[0], "two");
+        assert_eq!(lose_and_read(&mut mounted)[0], "two", "nothing has synced the new content");
 
         mounted.tell(DiskCommand::Slow { ms: 60_000 }).unwrap();
         let mut child = write_and_call(&mounted, "bad", "os.sync()").spawn().unwrap();
@@ -450,7 +472,11 @@ fn a_listener_carries_out_and_holds_sync_and_syncfs() {
         }
         child.kill().unwrap();
         child.wait().unwrap();
-        assert_eq!(lose_and_read(&mut mounted)[0], "two");
+        assert_eq!(
+            lose_and_read(&mut mounted)[0],
+            "two",
+            "a sync that never returned keeps nothing"
+        );
     });
 }
 
@@ -496,7 +522,7 @@ fn ext4_writes_the_data_of_an_append_before_its_length_while_a_sync_waits() {
         }
 
         let log = fs::read(mounted.path("log")).unwrap();
-        assert!(!log.is_empty() && !log.contains(&0));
+        assert!(!log.is_empty() && !log.contains(&0), "zeros would be a length without its data");
     });
 }
 
@@ -513,7 +539,11 @@ fn ext4_finishes_a_replacement_by_itself_within_its_commit_interval() {
             std::thread::sleep(Duration::from_millis(2600));
             mounted.tell(DiskCommand::Look).unwrap();
         }
-        assert_eq!(lose_and_read(&mut mounted), ["new", ""]);
+        assert_eq!(
+            lose_and_read(&mut mounted),
+            ["new", ""],
+            "only the data of the replacement was written"
+        );
     });
 }
 

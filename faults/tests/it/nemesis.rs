@@ -59,7 +59,11 @@ async fn a_quiet_period_heals_faults_and_leaves_out_those_that_become_due() {
 
     let healed =
         played.receipts.iter().map(|receipt| (receipt.id, receipt.healed.unwrap().0 / 100_000_000));
-    assert_eq!(Vec::from_iter(healed), [(1, 3), (3, 29)]);
+    assert_eq!(
+        Vec::from_iter(healed),
+        [(1, 3), (3, 29)],
+        "the first kill is healed at 0.3 s, the second is left out, and the third ends at 2.9 s"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,7 +124,7 @@ async fn a_change_that_never_comes_is_not_waited_for() {
     let stage = FakeEnvironment::new(3);
     let trigger = Trigger::OnLeaderChange { armed: ms(100), after: ms(40), latest: ms(700) };
     let played = play(&stage, &schedule_of([entry(1, "kill", trigger, 500, Target::Leader)])).await;
-    assert_eq!(played.receipts[0].injected.0, 700_000_000);
+    assert_eq!(played.receipts[0].injected.0, 700_000_000, "the fault begins at its latest time");
     assert_eq!(played.receipts[0].note.as_deref(), Some("no leader was known: any node"));
 }
 
@@ -247,7 +251,7 @@ async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
     let of =
         |class: &'static str| played.receipts.iter().filter(move |receipt| receipt.fault == class);
     let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
-    assert_eq!(hit, [2, 3, 1]);
+    assert_eq!(hit, [2, 3, 1], "the planned node, then the leader, and then the remaining node");
     assert_eq!(of("disk-slow").nth(1).unwrap().target, Target::Leader);
     assert_eq!(of("disk-slow").count(), 5, "only four attempts replace other faults");
     assert_eq!(of("kill").count(), 1, "an untested class does not give way");
@@ -292,24 +296,28 @@ async fn a_stop_heals_at_once_and_injects_no_more() {
     let stage = FakeEnvironment::new(5);
     let played = Nemesis::play(&one_of_each(), &stage, sleep(ms(1000))).await;
     let seen = stage.seen.lock().unwrap();
-    assert_eq!(played.receipts.len(), 3);
+    assert_eq!(played.receipts.len(), 3, "three faults had begun");
     assert!(played.receipts.iter().all(|receipt| receipt.healed.unwrap().0 < 1_050_000_000));
     assert!(seen.down.is_empty() && seen.plan.rules.is_empty());
-    assert_eq!((seen.events.len(), seen.receipts.len()), (6, 3));
+    assert_eq!(
+        (seen.events.len(), seen.receipts.len()),
+        (6, 3),
+        "each fault has a start event, an end event and a receipt"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_nemesis_releases_what_it_can() {
     let stage = FakeEnvironment::new(5);
     let dropped = timeout(ms(1000), play(&stage, &one_of_each())).await;
-    assert!(dropped.is_err());
+    assert!(dropped.is_err(), "the schedule has not ended in time");
 
     let seen = stage.seen.lock().unwrap();
     assert!(seen.plan.rules.is_empty(), "links are held");
     let killed = &seen.receipts.iter().find(|receipt| receipt.fault == "kill").unwrap().nodes;
     assert!(seen.down.iter().eq(killed), "only the killed node is down: {:?}", seen.down);
     let ends = seen.events.iter().filter(|(_, value)| value["phase"] == "end").count();
-    assert_eq!((ends, seen.receipts.len()), (3, 3));
+    assert_eq!((ends, seen.receipts.len()), (3, 3), "each of the three active faults is ended");
     assert!(seen.receipts.iter().all(|receipt| !receipt.effective));
 }
 
@@ -338,7 +346,7 @@ async fn one_node_that_cannot_be_healed_does_not_keep_the_others_down() {
         let played = play(&stage, &schedule).await;
 
         let nodes = &played.receipts[0].nodes;
-        assert_eq!(nodes.len(), 2);
+        assert_eq!(nodes.len(), 2, "a minority of five has two nodes");
         assert_eq!(played.unhealed.len(), 1, "{fault}");
         assert_eq!(stage.seen.lock().unwrap().down.len(), 1, "{fault}");
     }
@@ -426,5 +434,9 @@ async fn nodes_that_were_killed_together_are_restarted_together() {
     let schedule = schedule_of([entry(1, "kill", at(0), 100, Target::All)]);
     let played = Nemesis::play(&schedule, &environment, pending()).await;
     let Receipt { in_effect, healed, .. } = played.receipts[0];
-    assert_eq!(Duration::from_nanos(healed.unwrap().0 - in_effect.unwrap().0), ms(110));
+    assert_eq!(
+        Duration::from_nanos(healed.unwrap().0 - in_effect.unwrap().0),
+        ms(110),
+        "the duration of 100 ms, and one call for all restarts"
+    );
 }

@@ -268,7 +268,11 @@ async fn a_client_reaches_a_node_in_a_namespace_and_is_no_node() {
     let mut answer = [0; 12];
     soon("an answer", stream.read_exact(&mut answer)).await.unwrap();
     assert_eq!((&answer[..4], &answer[4..]), (&[127, 0, 0, 1][..], &REQUEST[..]));
-    assert_eq!(lab.proxies.client_counters(node(2)).unwrap().inward.forwarded_bytes, 8);
+    assert_eq!(
+        lab.proxies.client_counters(node(2)).unwrap().inward.forwarded_bytes,
+        8,
+        "the request has 8 bytes"
+    );
 
     lab.proxies.set_upstream(node(2), None);
     // The reset may arrive before the connect call has returned.

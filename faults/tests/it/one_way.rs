@@ -36,8 +36,16 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let forwarded =
         |from, to| after[&link(from, to)].forwarded_bytes - before[&link(from, to)].forwarded_bytes;
-    assert_eq!((forwarded(1, 2), forwarded(2, 1)), (0, 3 * 4));
-    assert_eq!(after[&link(1, 2)].waiting_bytes, 3 * 4);
+    assert_eq!(
+        (forwarded(1, 2), forwarded(2, 1)),
+        (0, 3 * 4),
+        "three connections have each carried 4 bytes in the open direction"
+    );
+    assert_eq!(
+        after[&link(1, 2)].waiting_bytes,
+        3 * 4,
+        "the same amount waits in the other direction"
+    );
 
     for (_, two) in &mut connections {
         let mut got = [0; 4];

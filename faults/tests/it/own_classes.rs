@@ -41,8 +41,12 @@ fn a_name_means_what_the_system_in_scope_says() {
     let takes_down = || registry::by_name("compact").map(faults::Fault::takes_down);
     assert_eq!(classes(true).sync_scope(takes_down), Some(true));
     assert_eq!(classes(false).sync_scope(takes_down), Some(false));
-    assert_eq!(takes_down(), None);
-    assert_eq!(classes(true).sync_scope(registry::in_scope).len(), registry::all().len() + 2);
+    assert_eq!(takes_down(), None, "outside a scope, the name means nothing");
+    assert_eq!(
+        classes(true).sync_scope(registry::in_scope).len(),
+        registry::all().len() + 2,
+        "the system adds two classes"
+    );
 }
 
 #[test]
@@ -160,5 +164,9 @@ async fn a_repeating_fault_heals_between_its_turns_and_outlives_a_failed_one() {
         let class = OwnClass::new("compact", None, loses_node, None, None);
         faults::Fault::check(class, &schedule.entries[0], 3, &Budget::majority(3)).is_ok()
     };
-    assert_eq!([false, true].map(check), [true, false]);
+    assert_eq!(
+        [false, true].map(check),
+        [true, false],
+        "only a class that loses no node may repeat"
+    );
 }

@@ -38,7 +38,7 @@ async fn latency_is_never_less_than_asked_and_is_counted() {
 
     let counters = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let LinkCounters { slowed, prompt, .. } = counters[&link(1, 2)];
-    assert_eq!((slowed, prompt), (21, 0));
+    assert_eq!((slowed, prompt), (21, 0), "all 21 messages were late");
     assert_eq!(counters[&link(2, 1)].slowed, 0, "answers");
 }
 

@@ -264,7 +264,10 @@ async fn a_rolling_restart_that_is_stopped_brings_its_node_back_and_counts_for_n
         receipts[0].reason.contains("should have been killed 1 times, but was killed 0 times"),
         "{receipts:?}"
     );
-    assert!(receipts[0].healed.unwrap().as_seconds() < 1.4);
+    assert!(
+        receipts[0].healed.unwrap().as_seconds() < 1.4,
+        "the fault is healed right after the stop at 1.3 s"
+    );
     assert!(hands.stage.seen.lock().unwrap().down.is_empty());
 }
 

@@ -93,7 +93,11 @@ async fn a_round_waits_until_the_cluster_has_recovered() {
 async fn no_round_follows_a_fault_that_was_not_healed() {
     let environment = FakeEnvironment::new(3);
     environment.fail("restart", 3);
-    assert_eq!(play(&[round("kill")], &environment).await.len(), 1);
+    assert_eq!(
+        play(&[round("kill")], &environment).await.len(),
+        1,
+        "the first kill cannot be healed"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -203,7 +207,11 @@ async fn faults_become_shorter_for_a_fast_system() {
 #[tokio::test(start_paused = true)]
 async fn the_search_for_a_failover_ends_if_there_is_none() {
     let (receipts, _) = play_paced(&["partition"], None, Leadership::Fixed).await;
-    assert_eq!(receipts.iter().filter(|receipt| seconds(receipt) > 10.0).count(), 1);
+    assert_eq!(
+        receipts.iter().filter(|receipt| seconds(receipt) > 10.0).count(),
+        1,
+        "only one fault waits long for a failover"
+    );
     assert!(receipts.len() > 10);
 
     let stated = Some(Duration::from_secs(4));
@@ -342,7 +350,7 @@ async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
         sleep(Duration::from_millis(500)).await;
         environment.seen.lock().unwrap().recovery = WORK;
     });
-    assert_eq!(played.receipts.len(), 1);
+    assert_eq!(played.receipts.len(), 1, "the cluster never recovers from the first round");
 }
 
 #[tokio::test(start_paused = true)]
@@ -364,6 +372,10 @@ async fn an_exploring_run_measures_several_failovers_only_if_they_are_quick() {
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
         let follower_cut =
             played.receipts.iter().position(|receipt| receipt.target == faults::Target::Follower);
-        assert_eq!(follower_cut, Some(expected));
+        assert_eq!(
+            follower_cut,
+            Some(expected),
+            "the cut of a follower comes after the measuring rounds"
+        );
     }
 }

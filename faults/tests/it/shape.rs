@@ -53,7 +53,11 @@ fn in_a_ring_every_node_hears_its_own_majority() {
         let cut = links(PartitionShape::MajoritiesRing, count, 1, seed);
         let heard: Vec<_> = nodes(count).into_iter().map(|n| heard(count, &cut, n)).collect();
         assert!(heard.iter().all(|nodes| nodes.len() == usize::from(count) / 2 + 1));
-        assert_eq!(heard.iter().collect::<BTreeSet<_>>().len(), usize::from(count));
+        assert_eq!(
+            heard.iter().collect::<BTreeSet<_>>().len(),
+            usize::from(count),
+            "no two nodes hear the same majority"
+        );
         assert!(heard.iter().zip(nodes(count)).all(|(nodes, node)| nodes.contains(&node)));
     }
 }
@@ -66,7 +70,7 @@ fn only_the_bridge_hears_everybody() {
             let everybody = heard(count, &cut, node).len() == usize::from(count);
             assert_eq!(everybody, node == NodeId(2), "{count} nodes, seed {seed}");
         }
-        assert!(cut.iter().all(|link| cut.contains(&link.reversed())));
+        assert!(cut.iter().all(|link| cut.contains(&link.reversed())), "every cut is symmetric");
     }
 }
 
@@ -98,13 +102,20 @@ fn sides_have_the_sizes_that_names_promise() {
 
         let third = links(PartitionShape::MinorityThird, count, 1, seed);
         let side = heard(count, &third, NodeId(1)).len();
-        assert!(side * 3 < usize::from(count) && (side + 1) * 3 >= usize::from(count));
+        assert!(
+            side * 3 < usize::from(count) && (side + 1) * 3 >= usize::from(count),
+            "the side is the largest one below a third"
+        );
     }
 
     let moved: BTreeSet<String> =
         (0..20).map(|seed| text(&links(PartitionShape::RandomHalves, 5, 1, seed))).collect();
     assert!(moved.len() > 5, "halves are drawn");
-    assert_eq!(links(PartitionShape::Split, 5, 2, 1), links(PartitionShape::Isolate, 5, 2, 1));
+    assert_eq!(
+        links(PartitionShape::Split, 5, 2, 1),
+        links(PartitionShape::Isolate, 5, 2, 1),
+        "a split with one node on a side isolates it"
+    );
 }
 
 #[test]
@@ -118,13 +129,17 @@ fn without_a_majority_two_sides_are_equally_large() {
         sizes.sort_unstable();
         let alone = if count % 2 == 1 { vec![1] } else { Vec::new() };
         assert_eq!(sizes, [alone, vec![half; 2 * half]].concat(), "{count} nodes, seed {seed}");
-        assert!(cut.iter().all(|link| cut.contains(&link.reversed())));
+        assert!(cut.iter().all(|link| cut.contains(&link.reversed())), "every cut is symmetric");
     }
 }
 
 #[test]
 fn isolating_a_majority_costs_what_isolating_the_others_does() {
-    assert_eq!(PartitionShape::Isolate.load(3, 5, 2), 2);
+    assert_eq!(
+        PartitionShape::Isolate.load(3, 5, 2),
+        2,
+        "the three stay a majority, so only the other two are lost"
+    );
     assert_eq!(PartitionShape::Isolate.load(2, 4, 1), 2, "nobody has a majority then");
     assert_eq!(PartitionShape::Isolate.load(5, 5, 2), 5);
     assert_eq!(PartitionShape::RandomHalves.load(1, 4, 1), 4, "halves of an even number are none");

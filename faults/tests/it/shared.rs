@@ -121,6 +121,7 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
 
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let passed = |from| after[&link(from, 3)].since(&before[&link(from, 3)]);
+    // Nothing of n1 has passed, and its late call hangs.
     assert_eq!((passed(1).forwarded_bytes, passed(1).hung), (0, 1), "{:?}", passed(1));
     assert_eq!(passed(2).forwarded_bytes, 19, "{:?}", passed(2));
 
@@ -143,11 +144,11 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
     let lab = ProxyFixture::new(2).await;
     let mut slow = lab.call(2).await;
     tokio::io::AsyncWriteExt::write_all(&mut slow, b"slow").await.unwrap();
-    assert!(!lab.is_reached(2).await);
+    assert!(!lab.is_reached(2).await, "the caller is not known yet");
 
     let (mut quick, mut reached) = lab.pair(1, 2).await;
     crosses(&mut quick, &mut reached, b"quick").await;
-    assert_eq!(lab.counters(1, 2).read_bytes, 5);
+    assert_eq!(lab.counters(1, 2).read_bytes, 5, "only the bytes of the known caller were read");
 
     lab.book.tell(&slow, Some(1));
     let (mut reached, _) = soon("accept", lab.listener(2).accept()).await.unwrap();
@@ -162,7 +163,11 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
         is_reset(&mut stranger).await;
     }
 
-    assert_eq!((lab.proxies.unknown_callers(), lab.counters(1, 2).dialled), (2, 2));
+    assert_eq!(
+        (lab.proxies.unknown_callers(), lab.counters(1, 2).dialled),
+        (2, 2),
+        "two strangers, and two calls of n1"
+    );
 }
 
 #[tokio::test]

@@ -22,9 +22,13 @@ fn one_write_is_late_while_others_overtake_it() {
         eventually(|| mounted.tell(DiskCommand::Look).unwrap().figures.held == 1);
 
         fs::write(mounted.path("other"), "2").unwrap();
-        assert!(late.try_wait().unwrap().is_none());
+        assert!(late.try_wait().unwrap().is_none(), "the held write still waits");
 
-        assert_eq!(mounted.tell(DiskCommand::Heal).unwrap().figures.held, 1);
+        assert_eq!(
+            mounted.tell(DiskCommand::Heal).unwrap().figures.held,
+            1,
+            "only one write was held"
+        );
         assert!(late.wait().unwrap().success());
         assert_eq!(fs::read(mounted.path("late")).unwrap(), b"1\n");
     });

@@ -191,7 +191,11 @@ async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_d
 
     let mut durable = cluster(3, 3);
     durable.switched_off = &["drawn", "strike", "swap", "absence", "succession"];
-    assert_eq!(most_lost(&explore(&durable, &FEW, 1).await), 3);
+    assert_eq!(
+        most_lost(&explore(&durable, &FEW, 1).await),
+        3,
+        "a durable system may have all its nodes restarted"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -386,7 +390,11 @@ async fn only_a_durable_cluster_loses_its_majority_and_either_side_returns_first
             round[0].duration < round[1].duration
         };
         let orders = BTreeSet::from_iter(rounds.iter().map(leader_returns_first));
-        assert_eq!(orders.len(), if crash > 0 { 2 } else { 0 });
+        assert_eq!(
+            orders.len(),
+            if crash > 0 { 2 } else { 0 },
+            "both orders occur in a durable cluster, and no such round in another"
+        );
     }
 }
 

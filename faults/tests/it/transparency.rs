@@ -58,7 +58,11 @@ async fn streams_arrive_as_they_were_sent() {
     lab.emptied().await;
     let counters = lab.counters(1, 2);
     assert_eq!((counters.read_bytes, counters.forwarded_bytes), (bytes, bytes));
-    assert_eq!((counters.waiting_bytes, counters.ends, counters.opened), (0, 60, 60));
+    assert_eq!(
+        (counters.waiting_bytes, counters.ends, counters.opened),
+        (0, 60, 60),
+        "each of the 60 connections was opened and ended, and nothing waits"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

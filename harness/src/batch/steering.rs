@@ -255,12 +255,20 @@ mod tests {
     #[test]
     fn some_class_is_always_played_and_a_failure_without_suspects_steers_nothing() {
         assert_eq!(next_runs(None, "crash,kill", Gravity::Stall, &[20])[0], "crash");
-        assert_eq!(next_runs(None, "kill", Gravity::Stall, &[20]).concat(), "");
+        assert_eq!(
+            next_runs(None, "kill", Gravity::Stall, &[20]).concat(),
+            "",
+            "the only class is not left out"
+        );
 
         let mut steering = Steering::of_classes(None, ["kill", "partition"].into_iter());
         let calm = DistinctFailure { time: Some(Nanos(40)), ..failure(Gravity::Crash) };
         steering.avoid_class(&calm, &receipts());
-        assert_eq!(steering.faults(), None);
+        assert_eq!(
+            steering.faults(),
+            None,
+            "the failure came at a calm time, so no class is suspected"
+        );
     }
 
     #[test]

@@ -64,10 +64,10 @@ mod tests {
         };
 
         assert_eq!(after(9, 0.1, 4), 5, "the next run must show its load first");
-        assert_eq!(after(9, 0.1, 8), 8);
+        assert_eq!(after(9, 0.1, 8), 8, "the limit grows to its maximum");
         assert_eq!(after(1, 5.0, 8), 8, "one bad moment changes nothing");
         assert_eq!(after(9, 0.9, 8), 6, "the limit waits for runs to end");
-        assert_eq!(after(9, 0.9, 1), 1);
-        assert_eq!(after(9, 0.0, 1), 2);
+        assert_eq!(after(9, 0.9, 1), 1, "one run is always allowed");
+        assert_eq!(after(9, 0.0, 1), 2, "the limit grows only while the runs use it up");
     }
 }

@@ -397,8 +397,16 @@ mod tests {
         }
 
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
-        assert_eq!(kept.rate(&setup(0, "kill")), FailureRate { failures: 2, runs: 3 });
-        assert_eq!(kept.latest_rate(&setup(0, "kill")), FailureRate { failures: 0, runs: 1 });
+        assert_eq!(
+            kept.rate(&setup(0, "kill")),
+            FailureRate { failures: 2, runs: 3 },
+            "two failures of the old version, and the pass of the half fixed one"
+        );
+        assert_eq!(
+            kept.latest_rate(&setup(0, "kill")),
+            FailureRate { failures: 0, runs: 1 },
+            "the half fixed version has passed once"
+        );
     }
 
     #[test]
@@ -435,8 +443,16 @@ mod tests {
         log.keep_overtaken(&failed, &crash("sought"), &setup(4));
 
         let kept = KeptTrials::read(&failed, &crash("sought"), Vec::new());
-        assert_eq!(kept.rate(&setup(4)), FailureRate { failures: 2, runs: 4 });
-        assert_eq!(kept.rate(&setup(9)), FailureRate { failures: 1, runs: 2 });
+        assert_eq!(
+            kept.rate(&setup(4)),
+            FailureRate { failures: 2, runs: 4 },
+            "two failures, the longer pass and the overtaken run"
+        );
+        assert_eq!(
+            kept.rate(&setup(9)),
+            FailureRate { failures: 1, runs: 2 },
+            "only the two long runs count"
+        );
     }
 
     #[test]
@@ -474,6 +490,10 @@ mod tests {
         }
 
         let kept = KeptTrials::read(&folder("failed"), &crash("sought"), Vec::new());
-        assert_eq!(kept.rate(&Played::default()), FailureRate { failures: 1, runs: 3 });
+        assert_eq!(
+            kept.rate(&Played::default()),
+            FailureRate { failures: 1, runs: 3 },
+            "the steered and the lowered run are not alike"
+        );
     }
 }

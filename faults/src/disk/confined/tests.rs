@@ -82,5 +82,5 @@ fn the_root_may_be_a_link_and_a_file_may_have_two_names_inside() {
     }
 
     data.clear(&[data.join("b").path()]).unwrap();
-    assert_eq!(data.names().unwrap(), ["b"]);
+    assert_eq!(data.names().unwrap(), ["b"], "`clear` keeps the paths that it is given");
 }

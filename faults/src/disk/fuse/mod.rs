@@ -288,7 +288,10 @@ mod tests {
         let mut offer = Body::default();
         offer.u32(7).u32(40).u32(4096).u32(u32::MAX);
         assert_eq!(init_reply(Arguments(&offer.0)).unwrap().len(), 64);
-        assert!(init_reply(Arguments(&[8, 0, 0, 0, 40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])).is_err());
+        assert!(
+            init_reply(Arguments(&[8, 0, 0, 0, 40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])).is_err(),
+            "the major version 8 is unknown"
+        );
 
         // An error is a bare header of 16 bytes, with the negated error number.
         let failed = encode_reply(3, Err(Errno::ENOENT));
@@ -301,16 +304,16 @@ mod tests {
         let piece = directory_reply(&all, 0, 70);
         assert_eq!(piece.len(), 64, "two entries of 32 bytes");
         assert_eq!(&piece[8..16], &1_u64.to_ne_bytes(), "where to go on");
-        assert_eq!(directory_reply(&all, 9, 4096).len(), 32);
-        assert!(directory_reply(&all, 10, 4096).is_empty());
+        assert_eq!(directory_reply(&all, 9, 4096).len(), 32, "only the last entry is left");
+        assert!(directory_reply(&all, 10, 4096).is_empty(), "no entry follows the tenth");
     }
 
     #[test]
     fn what_is_short_is_no_request() {
-        assert!(Header::parse(&[0; 39]).is_err());
+        assert!(Header::parse(&[0; 39]).is_err(), "a header has 40 bytes");
         let (_, mut arguments) = Header::parse(&[0; 47]).unwrap();
-        assert!(arguments.u64().is_err());
-        assert!(Arguments(b"name without end").name().is_err());
-        assert!(Arguments(&[0xff, 0]).name().is_err());
+        assert!(arguments.u64().is_err(), "only 7 bytes follow the header");
+        assert!(Arguments(b"name without end").name().is_err(), "a name ends with a zero byte");
+        assert!(Arguments(&[0xff, 0]).name().is_err(), "a name must be UTF-8");
     }
 }

@@ -214,14 +214,18 @@ mod tests {
     fn what_was_cut_off_does_not_come_back() {
         let mut content = Content::default();
         content.write(4000, &[7; 5000]);
-        assert_eq!((content.size(), content.allocated()), (9000, 3));
+        assert_eq!(
+            (content.size(), content.allocated()),
+            (9000, 3),
+            "the bytes 4000 to 9000 touch three pages"
+        );
 
         content.resize(4100);
         content.resize(9000);
         assert_eq!(content.read(4000, 100), [7; 100]);
         assert_eq!(content.read(4100, 10_000), [0; 4900]);
-        assert_eq!(content.allocated(), 2);
+        assert_eq!(content.allocated(), 2, "the third page was cut off, and is now a hole");
         assert_eq!(content.missing_pages(4095, 4098), 1, "the third page of three");
-        assert_eq!(content.missing_pages(0, 0), 0);
+        assert_eq!(content.missing_pages(0, 0), 0, "an empty range needs no page");
     }
 }

@@ -28,10 +28,13 @@ fn the_states_are_both_extremes_and_data_without_its_length() {
 
     // State 0 has only what was synced, and state 1 has everything. There is no state 5.
     assert_eq!([0, 1, 5].map(|number| look(1, number)), [Some((1, false)), Some((4, true)), None]);
-    assert!((0..100).filter(|seed| look(*seed, 2) == Some((1, true))).count() > 60);
+    assert!(
+        (0..100).filter(|seed| look(*seed, 2) == Some((1, true))).count() > 60,
+        "state 2 mostly has the new data with the old length"
+    );
 
     tree.sync_all();
-    assert!(Snapshot::new(tree, 1).state(1).is_none());
+    assert!(Snapshot::new(tree, 1).state(1).is_none(), "a synced tree has only one state");
 }
 
 #[test]
@@ -51,7 +54,7 @@ fn a_length_without_its_data_is_described_as_zeros() {
         described += usize::from(has_zeros);
     }
 
-    assert!(described > 0);
+    assert!(described > 0, "some state must have the new length without the new data");
 }
 
 #[test]
@@ -122,7 +125,11 @@ fn a_first_start_keeps_its_first_changes_in_order_and_loses_nothing() {
 
     assert!(snapshots.end_first_start());
     snapshots.execute(StateCommand::Start(1));
-    assert_eq!(snapshots.execute(StateCommand::Next), StateReply::Nothing);
+    assert_eq!(
+        snapshots.execute(StateCommand::Next),
+        StateReply::Nothing,
+        "the snapshots of a first start are kept apart from the others"
+    );
 
     for number in 0..first_start::SNAPSHOT_LIMIT {
         let next = snapshots.execute(StateCommand::NextOfFirstStart);
@@ -130,10 +137,14 @@ fn a_first_start_keeps_its_first_changes_in_order_and_loses_nothing() {
     }
 
     let (state, _) = snapshots.current.as_ref().unwrap().state(1).unwrap();
-    assert_eq!(state.read(file, 0, 1).unwrap(), [2]);
+    assert_eq!(state.read(file, 0, 1).unwrap(), [2], "the unsynced data has survived");
 
     snapshots.observe(&tree, &moment("remove", 0), None);
-    assert_eq!(snapshots.execute(StateCommand::NextOfFirstStart), StateReply::Nothing);
+    assert_eq!(
+        snapshots.execute(StateCommand::NextOfFirstStart),
+        StateReply::Nothing,
+        "the first start is over, so no further change is kept"
+    );
 }
 
 #[test]

@@ -69,9 +69,13 @@ mod tests {
         };
 
         let mut round = vec![entry("client-cut")];
-        let joined = ["kill", "unreachable", "packet-loss"]
-            .map(|class| join(&mut round, &entry(class), &settings));
-        assert_eq!(joined, [false, false, true]);
+        for (class, joins, why) in [
+            ("kill", false, "its node does not run"),
+            ("unreachable", false, "it acts by the same means as `client-cut`"),
+            ("packet-loss", true, "it acts by other means, on a running node"),
+        ] {
+            assert_eq!(join(&mut round, &entry(class), &settings), joins, "{class}: {why}");
+        }
         assert!(is_within_budget(&round, &settings));
     }
 }

@@ -127,7 +127,11 @@ fn the_names_of_containers_come_before_ours() {
 #[test]
 fn a_packet_stays_in_the_subnet_of_its_sender() {
     let mut switch = switch(holding(&[LINK]));
-    assert_eq!(send(&mut switch, N1_BACK, STORE, ACK), [STORE]);
+    assert_eq!(
+        send(&mut switch, N1_BACK, STORE, ACK),
+        [STORE],
+        "the cut does not affect the way to the store"
+    );
 
     for stranger in [STORE, N1_BACK, Ipv4Addr::new(10, 2, 0, 255)] {
         assert_eq!(send(&mut switch, N2_FRONT, stranger, ACK), [N2_FRONT], "it is turned back");
@@ -163,7 +167,11 @@ fn the_gateway_of_a_container_knows_no_name() {
     // The flags say that this is an answer, and that the name does not exist.
     let answer = datagram([0x85, 0x83], [0, 53, 0, 99]);
     assert_eq!(ask(gateway, &question), Some(frame::ip_frame(gateway, N1_FRONT, 17, &answer)));
-    assert_eq!((ask(STORE, &question), ask(gateway, &question[..19])), (None, None));
+    assert_eq!(
+        (ask(STORE, &question), ask(gateway, &question[..19])),
+        (None, None),
+        "only the gateway answers, and only a complete question"
+    );
 }
 
 #[test]
@@ -171,8 +179,14 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
     let hold = LinkRule::hold(Heal::Deliver);
     let clients = [(N1, ClientRule { inward: hold, outward: hold })].into();
     let mut switch = switch(NetworkPlan { clients, ..holding(&[Link::new(PROBES, N1)]) });
-    assert!(send(&mut switch, DRIVER, N1_FRONT, ACK).is_empty());
-    assert!(send(&mut switch, CLIENTS_FRONT, N1_FRONT, ACK).is_empty());
+    assert!(
+        send(&mut switch, DRIVER, N1_FRONT, ACK).is_empty(),
+        "the container of the clients is cut off from n1"
+    );
+    assert!(
+        send(&mut switch, CLIENTS_FRONT, N1_FRONT, ACK).is_empty(),
+        "so is the host of the clients"
+    );
     assert_eq!(send(&mut switch, PROBES_FRONT, N1_FRONT, ACK), [N1_FRONT]);
     assert_eq!(send(&mut switch, STORE, N1_BACK, ACK), [N1_BACK]);
 
@@ -183,7 +197,8 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
     }
     assert_eq!(
         Vec::from_iter(switch.client_connections().iter().map(|connection| connection.node)),
-        [N2]
+        [N2],
+        "a call between two clients is no connection to a node"
     );
 
     let applied = switch.apply(NetworkPlan::default(), Instant::now());
@@ -194,15 +209,19 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
 fn a_call_to_a_stopped_container_is_refused_but_not_across_a_cut() {
     let mut switch = switch(NetworkPlan::default());
     switch.ports.stopped = Some(N2_FRONT);
-    assert_eq!(send(&mut switch, N1_FRONT, N2_FRONT, SYN), [N1_FRONT]);
-    assert!(send(&mut switch, N1_FRONT, N2_FRONT, ACK).is_empty());
+    assert_eq!(
+        send(&mut switch, N1_FRONT, N2_FRONT, SYN),
+        [N1_FRONT],
+        "the refusal goes back to the caller"
+    );
+    assert!(send(&mut switch, N1_FRONT, N2_FRONT, ACK).is_empty(), "only a call is refused");
 
     // The refusal waits behind a cut of the way back, and arrives with the heal.
     switch.apply(holding(&[LINK.reversed()]), Instant::now());
     assert!(send(&mut switch, N1_FRONT, N2_FRONT, SYN).is_empty());
     switch.apply(NetworkPlan::default(), Instant::now());
     assert!(switch.ports.packets[0].1.has(RST));
-    assert_eq!(switch.totals.no_receiver, 3);
+    assert_eq!(switch.totals.no_receiver, 3, "none of the three packets had a receiver");
 }
 
 /// A network with further namespaces: one that stands for the machine, and one for each of two containers.

@@ -49,7 +49,7 @@ fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
     let mut open = |mut datagram: Vec<u8>| {
         receiver.open(&mut datagram, source, now).map(|(label, frame)| (label, frame.to_vec()))
     };
-    assert_eq!(open(foreign), None);
+    assert_eq!(open(foreign), None, "it was sealed with another key");
 
     for place in 0..first.len() {
         let mut changed = first.clone();
@@ -58,12 +58,20 @@ fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
     }
 
     let wanted = Some((label, b"a secret frame".to_vec()));
-    assert_eq!([open(second.clone()), open(first.clone())], [wanted.clone(), wanted]);
-    assert_eq!([open(second), open(first.clone())], [None, None]);
+    assert_eq!(
+        [open(second.clone()), open(first.clone())],
+        [wanted.clone(), wanted],
+        "datagrams may arrive out of order"
+    );
+    assert_eq!([open(second), open(first.clone())], [None, None], "a datagram counts only once");
 
     let reception = receiver.reception(now);
-    assert_eq!(reception.dropped, 3 + 2 * first.len() as u64);
-    assert_eq!(reception.silences, [(0, None), (1, Some(Duration::ZERO))]);
+    assert_eq!(
+        reception.dropped,
+        3 + 2 * first.len() as u64,
+        "one foreign, two repeated, and a changed and a cut one for each byte"
+    );
+    assert_eq!(reception.silences, [(0, None), (1, Some(Duration::ZERO))], "only part 1 was heard");
 }
 
 #[derive(Debug)]
@@ -119,7 +127,11 @@ async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
 
         let grown =
             main.apply(NetworkPlan::default()).await.unwrap().counters[&link].since(&before);
-        assert_eq!((grown.forwarded_bytes, main.totals().held > 0), (0, true));
+        assert_eq!(
+            (grown.forwarded_bytes, main.totals().held > 0),
+            (0, true),
+            "the cut loses what it has held"
+        );
         assert_eq!(caller.read(&mut received).unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
 }

@@ -83,10 +83,18 @@ fn a_held_link_delivers_nothing_and_then_everything_in_order() {
     lab.udp(N2, address(N1), 4, 10);
     lab.udp(N1, address(N3), 5, 10);
     lab.wait(60_000);
-    assert_eq!(lab.arrived(), [(N1, 4), (N3, 5)]);
+    assert_eq!(
+        lab.arrived(),
+        [(N1, 4), (N3, 5)],
+        "the opposite direction and other links are not held"
+    );
 
     let held = lab.rule(LinkRule::default()).since(&before);
-    assert_eq!((held.read_bytes, held.waiting_bytes, held.forwarded_bytes), (30, 30, 0));
+    assert_eq!(
+        (held.read_bytes, held.waiting_bytes, held.forwarded_bytes),
+        (30, 30, 0),
+        "three packets of 10 bytes have waited"
+    );
     assert_eq!(lab.arrived(), [(N2, 1), (N2, 2), (N2, 3)]);
     assert!(lab.switch.lanes.is_empty());
 }
@@ -114,7 +122,11 @@ fn a_cut_resets_both_ends_and_loses_what_was_held() {
 
     let resets = lab.switch.ports.drain(..).map(|(to, packet)| (to, packet.segment.unwrap()));
     let reset = |sequence| Segment { sequence, acknowledged: 0, flags: RST };
-    assert_eq!(Vec::from_iter(resets), [(N2, reset(100)), (N1, reset(200))]);
+    assert_eq!(
+        Vec::from_iter(resets),
+        [(N2, reset(100)), (N1, reset(200))],
+        "each end gets the sequence number that it expects"
+    );
 
     lab.tcp(LINK, 7, ACK, b"late");
     assert_eq!(lab.arrived(), [(N1, 7)], "the sender gets another reset");
@@ -139,13 +151,21 @@ fn a_call_is_left_unanswered_or_refused() {
     lab.rule(LinkRule { accept: AcceptPolicy::Hang, ..LinkRule::hold(Heal::Deliver) });
     lab.tcp(LINK, 1, SYN, &[]);
     lab.tcp(LINK.reversed(), 2, SYN, &[]);
-    assert_eq!(lab.rule(LinkRule::accepting(AcceptPolicy::Refuse)).unanswered, 1);
+    assert_eq!(
+        lab.rule(LinkRule::accepting(AcceptPolicy::Refuse)).unanswered,
+        1,
+        "only the call on the link itself counts"
+    );
     assert_eq!(lab.arrived(), [], "a connection needs both directions");
 
     lab.tcp(LINK, 3, SYN, &[]);
     lab.tcp(LINK.reversed(), 4, SYN, &[]);
     let flags = lab.switch.ports.iter().map(|(to, packet)| (*to, packet.segment.unwrap().flags));
-    assert_eq!(Vec::from_iter(flags), [(N1, RST | ACK), (N1, SYN)]);
+    assert_eq!(
+        Vec::from_iter(flags),
+        [(N1, RST | ACK), (N1, SYN)],
+        "the call on the link is refused, and the opposite call passes"
+    );
     let counters = lab.rule(LinkRule::default());
     assert_eq!((counters.refused, counters.opened), (1, 0));
 }
@@ -156,15 +176,19 @@ fn a_slow_link_delays_and_limits_the_rate() {
     let pace = Pace { bytes_per_second: 1000, ..Pace::default() };
     lab.rule(LinkRule { pace, ..LinkRule::delayed(Duration::from_millis(20)) });
     (1..=3).for_each(|number| lab.udp(N1, address(N2), number, 100));
-    assert_eq!(lab.switch.next_due(lab.now), Some(lab.now + Duration::from_millis(120)));
+    assert_eq!(
+        lab.switch.next_due(lab.now),
+        Some(lab.now + Duration::from_millis(120)),
+        "100 bytes take 100 ms, and the delay adds 20 ms"
+    );
 
     lab.wait(219);
-    assert_eq!(lab.arrived(), [(N2, 1)]);
+    assert_eq!(lab.arrived(), [(N2, 1)], "the second packet is due after 220 ms");
     lab.wait(1);
     assert_eq!(lab.arrived(), [(N2, 2)]);
 
     assert_eq!(lab.rule(LinkRule::default()).slowed, 2);
-    assert_eq!(lab.arrived(), [(N2, 3)]);
+    assert_eq!(lab.arrived(), [(N2, 3)], "the heal delivers the rest at once");
 }
 
 #[test]
@@ -176,7 +200,11 @@ fn the_backlog_of_a_limited_rate_ends_with_it_on_a_link_that_stays_slow() {
     lab.rule(slow);
     lab.udp(N1, address(N2), 2, 1);
     lab.wait(40);
-    assert_eq!(lab.arrived(), [(N2, 1), (N2, 2)]);
+    assert_eq!(
+        lab.arrived(),
+        [(N2, 1), (N2, 2)],
+        "at the old rate, the first packet would take 5 s"
+    );
 }
 
 #[test]
@@ -202,8 +230,12 @@ fn a_flapping_link_holds_in_turns() {
         arrivals.push(lab.arrived().len());
     }
 
-    assert_eq!(arrivals, [0, 0, 3, 1, 1, 1, 1, 1, 1, 1, 0, 0, 3]);
-    assert_eq!(lab.rule(LinkRule::default()).flaps, 2);
+    assert_eq!(
+        arrivals,
+        [0, 0, 3, 1, 1, 1, 1, 1, 1, 1, 0, 0, 3],
+        "each period holds three packets, and delivers them together"
+    );
+    assert_eq!(lab.rule(LinkRule::default()).flaps, 2, "the 130 ms reach into a second period");
 }
 
 #[test]
@@ -217,14 +249,18 @@ fn one_connection_of_a_client_can_be_held() {
         .apply(NetworkPlan { connections: [(id, rule)].into(), ..NetworkPlan::default() }, lab.now);
 
     (1..=2).for_each(|port| lab.tcp(link, port, ACK, b"ask"));
-    assert_eq!(lab.arrived(), [(N1, 2)]);
+    assert_eq!(lab.arrived(), [(N1, 2)], "only the first connection is held");
 
     let applied = lab.switch.apply(NetworkPlan::default(), lab.now);
     assert_eq!((applied.clients[&N1].inward.held_bytes, lab.arrived()), (3, vec![(N1, 1)]));
 
     lab.tcp(link, 1, FIN | ACK, &[]);
     lab.tcp(link.reversed(), 1, FIN | ACK, &[]);
-    assert_eq!(lab.switch.client_connections().len(), 1);
+    assert_eq!(
+        lab.switch.client_connections().len(),
+        1,
+        "a connection that both ends have closed is not listed"
+    );
 }
 
 #[test]
@@ -232,13 +268,17 @@ fn a_multicast_follows_the_rule_of_each_link_and_nothing_leaves() {
     let mut lab = Lab::new();
     lab.rule(LinkRule::hold(Heal::Cut));
     lab.udp(N1, Ipv4Addr::new(239, 1, 2, 3), 1, 1);
-    assert_eq!(lab.arrived(), [(N3, 1)]);
+    assert_eq!(lab.arrived(), [(N3, 1)], "the copy for n2 is held");
 
     lab.udp(N1, Ipv4Addr::new(192, 0, 2, 1), 2, 1);
     lab.udp(N1, address(NodeId(4)), 3, 1);
     assert_eq!(lab.arrived(), [(N1, 0), (N1, 0)], "only the sender is answered");
     assert_eq!(lab.switch.totals.turned_back, 2);
-    assert_eq!(lab.switch.totals.outside, ["192.0.2.1:9".parse().unwrap()].into());
+    assert_eq!(
+        lab.switch.totals.outside,
+        ["192.0.2.1:9".parse().unwrap()].into(),
+        "an unused address of the own subnet is not outside"
+    );
 }
 
 #[test]
@@ -280,14 +320,17 @@ fn a_cut_or_damaged_frame_is_never_a_panic() {
     for length in 0..whole.len() {
         lab.switch.receive(address(N1), &whole[..length], lab.now);
     }
-    assert_eq!(lab.arrived(), []);
+    assert_eq!(lab.arrived(), [], "no frame is complete");
 
     for _ in 0..20_000 {
         let mut frame = whole.clone();
         frame[random.below(whole.len() as u64) as usize] = random.draw() as u8;
         lab.switch.receive(address(N1), &frame, lab.now);
     }
-    assert!(lab.switch.totals.delivered > 10_000 && lab.switch.totals.turned_back > 0);
+    assert!(
+        lab.switch.totals.delivered > 10_000 && lab.switch.totals.turned_back > 0,
+        "most changes leave the packet deliverable, and some change its destination"
+    );
 }
 
 #[test]
@@ -349,22 +392,26 @@ fn one_connection_hangs_in_both_directions_while_another_goes_on() {
     lab.tcp(LINK.reversed(), 7, ACK, &[]);
     lab.tcp(LINK, 8, ACK, b"free");
     lab.wait(60_000);
-    assert_eq!(lab.arrived(), [(N2, 8)]);
+    assert_eq!(lab.arrived(), [(N2, 8)], "only the other connection goes on");
 
     let counts = lab.switch.disturbances.end(1)[&LINK];
-    assert_eq!((counts.affected, counts.sent), (1, 6));
+    assert_eq!((counts.affected, counts.sent), (1, 6), "one packet of this direction was held");
     lab.wait(0);
-    assert_eq!(lab.arrived(), [(N2, 7), (N1, 7)]);
+    assert_eq!(lab.arrived(), [(N2, 7), (N1, 7)], "the held packets of both directions arrive");
 }
 
 #[test]
 fn one_connection_is_reset_once_while_another_goes_on() {
     let mut lab = lab_with_picked_connection(Disturbance::ResetConnection);
     assert!(lab.switch.ports.iter().all(|(_, packet)| packet.has(RST)));
-    assert_eq!(BTreeSet::from_iter(lab.arrived()), [(N1, 7), (N2, 7)].into());
+    assert_eq!(
+        BTreeSet::from_iter(lab.arrived()),
+        [(N1, 7), (N2, 7)].into(),
+        "both ends get a reset"
+    );
 
     lab.connect(LINK, 7);
     lab.tcp(LINK, 7, ACK, b"new");
     lab.tcp(LINK, 8, ACK, b"free");
-    assert_eq!(lab.arrived(), [(N2, 7), (N2, 8)]);
+    assert_eq!(lab.arrived(), [(N2, 7), (N2, 8)], "a new connection on the same port is not reset");
 }

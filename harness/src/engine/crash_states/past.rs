@@ -252,8 +252,16 @@ mod tests {
         assert_eq!(Vec::from_iter(at(2).events.iter().map(|event| event.index)), [0, 1, 2]);
 
         let keys = Vec::from_iter(at(61).reads.into_iter().filter_map(|read| read.key));
-        assert_eq!(keys[..RECENT_KEYS], ["k30", "k29", "k28", "k27", "k26"]);
-        assert_eq!(at(61).events.len(), 2 * (RECENT_KEYS + OTHER_KEYS));
+        assert_eq!(
+            keys[..RECENT_KEYS],
+            ["k30", "k29", "k28", "k27", "k26"],
+            "the key of the open write comes first, and then the latest ones"
+        );
+        assert_eq!(
+            at(61).events.len(),
+            2 * (RECENT_KEYS + OTHER_KEYS),
+            "each key has an invocation and a completion"
+        );
     }
 
     #[test]
@@ -281,7 +289,11 @@ mod tests {
             );
 
             let counts = [1, 3].map(|time| past.replacements(NodeId(2), Nanos(time)));
-            assert_eq!(counts, [0, usize::from(class == "membership")]);
+            assert_eq!(
+                counts,
+                [0, usize::from(class == "membership")],
+                "only `membership` replaces the node"
+            );
             assert_eq!(past.is_undisturbed(NodeId(2), Nanos(3)), class == "kill");
         }
     }

@@ -214,6 +214,6 @@ mod tests {
         assert!(failure.message.ends_with("; last, it wrote `x`"), "{failure:?}");
 
         refusals.add("timeout".to_owned());
-        assert!(refusals.check_answers(None).is_ok());
+        assert!(refusals.check_answers(None).is_ok(), "another error ends the row");
     }
 }

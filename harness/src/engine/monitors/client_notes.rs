@@ -267,7 +267,11 @@ mod tests {
 
         let written = std::fs::read_to_string(folder.path().join("cluster")).unwrap();
         let lines: Vec<&str> = written.lines().skip(1).collect();
-        assert_eq!(lines.len(), MAX_FINDINGS + 1);
+        assert_eq!(
+            lines.len(),
+            MAX_FINDINGS + 1,
+            "one further line says that the rest was left out"
+        );
         assert!(lines[0].contains("\"type\":\"finding\",\"node\":\"n1\",\"text\":\"finding 0\""));
         assert!(
             lines[MAX_FINDINGS].contains("further problems were not recorded"),
@@ -296,7 +300,7 @@ mod tests {
     #[test]
     fn a_program_that_never_answers_ends_the_run_with_its_own_words() {
         let (number, failure) = findings_until_conclusive(4, false);
-        assert_eq!(number, 8);
+        assert_eq!(number, 8, "each of the four clients has failed twice");
         assert_eq!(
             failure.message,
             "the client program never gave an answer, tried 8 times; first, it ended"
@@ -330,7 +334,7 @@ mod tests {
 
         notes.answered();
         (0..50).for_each(|_| notes.finding(finding("ended", false)));
-        assert_eq!(notes.never_answered(), None);
+        assert_eq!(notes.never_answered(), None, "one answer outweighs all later findings");
         assert!(notes.not_a_client.borrow().is_none());
     }
 }

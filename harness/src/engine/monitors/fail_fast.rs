@@ -164,9 +164,9 @@ mod tests {
 
         let mut watch = Box::pin(watch_revisions(Some(Arc::clone(&log))));
         (0..500).for_each(|time| answer(time, time));
-        assert!(timeout(PAUSE * 9, &mut watch).await.is_err());
+        assert!(timeout(PAUSE * 9, &mut watch).await.is_err(), "the revisions only grow");
 
         answer(500, 498);
-        assert!(timeout(PAUSE * 9, &mut watch).await.is_ok());
+        assert!(timeout(PAUSE * 9, &mut watch).await.is_ok(), "the revision 498 comes after 499");
     }
 }

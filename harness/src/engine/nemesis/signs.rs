@@ -96,10 +96,18 @@ mod tests {
         service.add(Some(NODES[1]), true, Kind::Ok, ms(20));
         service.add(Some(NODES[0]), true, Kind::Ok, ms(400));
         service.add(Some(NODES[2]), false, Kind::Ok, ms(400));
-        assert_eq!(watch.outcome(ms(2000), &[], &service), None);
+        assert_eq!(
+            watch.outcome(ms(2000), &[], &service),
+            None,
+            "an early write, a write of the old leader and a read show no takeover"
+        );
 
         service.add(Some(NODES[1]), true, Kind::Ok, ms(450));
-        assert_eq!(watch.outcome(ms(500), &[], &service), Some(Takeover::NotNeeded));
+        assert_eq!(
+            watch.outcome(ms(500), &[], &service),
+            Some(Takeover::NotNeeded),
+            "the other nodes served at once"
+        );
 
         let late = Takeover::After(Duration::from_secs(3));
         assert_eq!(watch.outcome(ms(3000), &[], &service), Some(late));
@@ -110,7 +118,7 @@ mod tests {
         let watch = TakeoverWatch::new(NODES[0], ms(0), NODES[..2].to_vec());
         let mut service = Service::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(200));
-        assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None);
+        assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None, "n2 was a leader before");
 
         let took = Takeover::After(Duration::from_millis(400));
         assert_eq!(watch.outcome(ms(400), &NODES, &service), Some(took));
@@ -123,7 +131,13 @@ mod tests {
             let serves = |node| NODES[..serving].contains(&node);
             must_serve(&NODES, &clients, serves, serves).len()
         };
-        assert_eq!([awaited(&NODES, 3), awaited(&NODES, 1), awaited(&NODES[..1], 1)], [3, 0, 0]);
+        assert_eq!(awaited(&NODES, 3), 3, "every node serves, so each must do so again");
+        assert_eq!(awaited(&NODES, 1), 0, "two nodes only refuse");
+        assert_eq!(
+            awaited(&NODES[..1], 1),
+            0,
+            "the only node that is asked may serve as the leader"
+        );
     }
 
     #[test]

@@ -50,10 +50,13 @@ mod tests {
         };
 
         assert!(!is_violation(2, Role::Candidate, 5, true));
-        assert!(!is_violation(1, Role::Leader, 5, true));
+        assert!(!is_violation(1, Role::Leader, 5, true), "the first leader of the term");
         assert!(!is_violation(2, Role::Follower, 5, false), "its vote may not have been stored");
-        assert!(!is_violation(1, Role::Follower, 6, false));
-        assert!(is_violation(1, Role::Follower, 5, false));
-        assert!(is_violation(3, Role::Leader, 5, true));
+        assert!(!is_violation(1, Role::Follower, 6, false), "a later term has a new vote");
+        assert!(
+            is_violation(1, Role::Follower, 5, false),
+            "the leader of term 5 has forgotten its own vote"
+        );
+        assert!(is_violation(3, Role::Leader, 5, true), "term 5 has a second leader");
     }
 }

@@ -580,8 +580,16 @@ mod tests {
 
         view.update(NodeId(2), None);
         report(2, Role::Leader);
-        assert_eq!(view.leader().map(|leader| leader.node), Some(NodeId(1)));
-        assert_eq!((view.leader_changes(), view.leaders().len()), (1, 2));
+        assert_eq!(
+            view.leader().map(|leader| leader.node),
+            Some(NodeId(1)),
+            "n2 only repeats its older claim"
+        );
+        assert_eq!(
+            (view.leader_changes(), view.leaders().len()),
+            (1, 2),
+            "n1 has taken over once, and both still claim to lead"
+        );
     }
 
     #[test]
@@ -603,7 +611,7 @@ mod tests {
 
         view.update(old, None);
         view.update(new, Some(&NodeStatus::of(Role::Follower, 5)));
-        assert_eq!(view.leader(), None);
+        assert_eq!(view.leader(), None, "no node claims to lead");
         view.update(new, Some(&NodeStatus::of(Role::Leader, 6)));
         assert_eq!(view.leader_changes(), 2, "the same node in a new term");
     }

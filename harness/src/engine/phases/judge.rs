@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn a_failure_hides_no_violation_and_nothing_else_hides_a_failure() {
         let found = outcome(Err(failed()), judged(Verdict::Invalid), false).unwrap();
-        assert_eq!(found.exit, Exit::Invalid);
+        assert_eq!(found.exit, Exit::Invalid, "a violation counts although the run has failed");
 
         for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
             let failure = outcome(Err(failed()), judged(verdict), true).unwrap_err();

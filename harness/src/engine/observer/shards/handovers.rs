@@ -145,8 +145,20 @@ mod tests {
         };
 
         assert_eq!(new_group(&before, &now, &request(true, "t")), Some(3));
-        assert_eq!(new_group(&now, &now, &request(true, "t")), None);
-        assert_eq!(new_group(&before, &now, &request(false, "t")), None);
-        assert_eq!(new_group(&before, &before, &request(false, "m")), None);
+        assert_eq!(
+            new_group(&now, &now, &request(true, "t")),
+            None,
+            "the handover was there before the request"
+        );
+        assert_eq!(
+            new_group(&before, &now, &request(false, "t")),
+            None,
+            "a move would take the whole shard"
+        );
+        assert_eq!(
+            new_group(&before, &before, &request(false, "m")),
+            None,
+            "the map has not changed"
+        );
     }
 }

@@ -334,13 +334,21 @@ mod tests {
     #[test]
     fn only_a_new_role_or_digest_is_written() {
         let view = &mut healthy();
-        assert_eq!(answer(view, 1, |replica| replica.applied = 5), 0);
-        assert_eq!(answer(view, 1, |replica| replica.term = 1), 2);
+        assert_eq!(
+            answer(view, 1, |replica| replica.applied = 5),
+            0,
+            "progress alone is not written"
+        );
+        assert_eq!(answer(view, 1, |replica| replica.term = 1), 2, "both replicas have a new term");
         let with_digest = |replica: &mut ReplicaReport| {
             replica.term = 1;
             replica.digest = Some(7);
         };
-        assert_eq!([answer(view, 1, with_digest), answer(view, 1, with_digest)], [2, 0]);
+        assert_eq!(
+            [answer(view, 1, with_digest), answer(view, 1, with_digest)],
+            [2, 0],
+            "a digest is written only once"
+        );
     }
 
     #[test]
@@ -360,7 +368,11 @@ mod tests {
             [(1, true), (0, true), (1, true)]
         );
         assert_eq!(poll(2, 7, 0), (0, true), "n2 only follows in group 1");
-        assert_eq!([poll(1, 8, 0), poll(1, 9, 1)], [(0, false); 2]);
+        assert_eq!(
+            [poll(1, 8, 0), poll(1, 9, 1)],
+            [(0, false); 2],
+            "a poll without transactions ends the spell"
+        );
     }
 
     #[test]
@@ -393,7 +405,7 @@ mod tests {
 
         answer(&mut view, 1, |replica| replica.applied = u64::from(replica.leads));
         assert_eq!(view.unfinished(&NODES).unwrap(), "n2 did not catch up in group 1");
-        assert_eq!(view.unfinished(&NODES[..1]), None);
+        assert_eq!(view.unfinished(&NODES[..1]), None, "a node that is down need not catch up");
 
         answer(&mut view, 1, |replica| replica.prepared = 1);
         assert_eq!(view.unfinished(&NODES).unwrap(), "group 1 had transactions that did not end");

@@ -73,7 +73,7 @@ pub(super) fn choose(
     // Leave out the classes that take half of the time that a theme may have, except for crashes.
     let is_useful = |class: &&dyn Fault| {
         let is_quick = experience.cost(*class) < composer.settings.work / FAILOVERS / 2;
-        is_crash(*class) || is_quick && !experience.is_futile(*class)
+        is_crash(*class) || (is_quick && !experience.is_futile(*class))
     };
     if classes.iter().any(is_useful) {
         classes.retain(is_useful);
