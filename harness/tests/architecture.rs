@@ -102,19 +102,23 @@ fn the_raft_core_is_pure() {
     forbid("cluster/src/raft", &IO, &[], why);
     forbid("cluster/src/raft", &CLOCK, &[], why);
     forbid("cluster/src/raft", &["rand", "HashMap", "HashSet", "unsafe {"], &[], why);
+
     let why = "the relay layer is pure like the core, so that the simulator runs it";
     forbid("cluster/src/relay", &[&IO[..], &CLOCK, &["HashMap", "HashSet"]].concat(), &[], why);
+
     let why =
         "the simulator is a function of its seed: no I/O, no clock, no map whose order may differ";
     forbid("cluster/src/simulator", &IO, &[], why);
     forbid("cluster/src/simulator", &CLOCK, &[], why);
     forbid("cluster/src/simulator", &["HashMap", "HashSet", "thread::", "unsafe {"], &[], why);
+
     let why = "the layers are pure like the core, so that the simulator can run them";
     for layer in ["cluster/src/relay", "cluster/src/shard"] {
         forbid(layer, &IO, &[], why);
         forbid(layer, &CLOCK, &[], why);
         forbid(layer, &["HashMap", "HashSet", "thread::", "unsafe {"], &[], why);
     }
+
     forbid("cluster/src/raft", &["shard", "relay"], &[], "the core knows nothing of the layers");
 }
 
@@ -126,6 +130,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
         &["runner/drivers/src/reference", "harness/src/store/node"],
         "the harness knows its cluster as bytes on a socket; go through harness::systems",
     );
+
     for folder in ["history", "checker", "workloads", "faults"] {
         let path = root().join(folder).join("Cargo.toml");
         let manifest = fs::read_to_string(path).expect("a crate has a manifest");
@@ -362,6 +367,7 @@ fn neither_wing_depends_on_the_other() {
         "tokio",
         "mechanisms",
     ];
+
     for (name, absent) in [
         ("records", &[&running[..], &["reader"]].concat()[..]),
         ("reader", &running),
@@ -399,6 +405,7 @@ fn shared_code_names_no_system() {
         "harness/src/lib.rs",
         "runner/src/systems/mod.rs",
     ];
+
     let except = [&own.each_ref().map(String::as_str)[..], &others].concat();
     let why = "what is special about a system belongs in its folder; state it in its `Profile`";
     forbid(PROGRAM, &names, &except, why);

@@ -269,6 +269,7 @@ mod tests {
     fn every_long_pass_can_be_stopped() {
         let times = STOP_INTERVAL_BYTES + 2;
         for bytes in [
+            // Empty lines, comments, a fenced block, and UTF-16.
             b"\n".repeat(times),
             b"#\n".repeat(times),
             [b"```\n", &b"x\n".repeat(times)[..]].concat(),

@@ -295,6 +295,7 @@ mod tests {
     #[test]
     fn ordinary_json_is_left_to_serde() {
         for json in [
+            // Numbers that fit, digits inside strings, and then malformed text, whose errors must be those of serde.
             "[0,18446744073709551615,-9223372036854775808,0.1,1.50,-2.5e-7]",
             "[0.30000000000000004,5e-324]",
             "{\"12345678901234567890123\":\"1e400 \\\"98765432109876543210987\"}",
@@ -311,14 +312,18 @@ mod tests {
     #[test]
     fn numbers_keep_their_value_and_get_one_spelling() {
         for (json, text) in [
+            // Integers just beyond 64 bits, and beyond the precision of a double.
             ("18446744073709551616", "18446744073709551616"),
             ("-9223372036854775809", "-9223372036854775809"),
             ("9007199254740993.0", "9007199254740993"),
+            // Equal numbers get one spelling.
             ("[1.0, 1e0, 10E-1, -0.0, -0, -1.2e3]", "[1,1,1,0,0,-1200]"),
             ("[1e21, 1000000000000000000001.0]", "[1000000000000000000000,1000000000000000000001]"),
+            // More digits than a double holds.
             ("0.1234567890123456789", "0.1234567890123456789"),
             ("0.12345678901234567890", "0.1234567890123456789"),
             ("1.234567890123456789012e3", "1234.567890123456789012"),
+            // Exponents beyond a double, and then beyond 64 bits.
             ("1e400", "1e400"),
             ("-12e-400", "-1.2e-399"),
             ("1e-400", "1e-400"),

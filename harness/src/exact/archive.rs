@@ -61,10 +61,12 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
                 _ => return Err(io::Error::other("it has a path outside of the run folder")),
             }
         }
+
         // The owner can always read and remove what arrives.
         let mode = entry.header().mode()? & 0o755 | 0o600;
         let is_root = target == Confined::new(folder.root(), 0);
         let is_left_out = is_root || host_files.contains(&target.path());
+
         match entry.header().entry_type() {
             _ if is_left_out => {}
             EntryType::Directory => {
@@ -126,6 +128,7 @@ mod tests {
         let folder = RunFolder::at(&top.path().join("run"));
         fs::create_dir(folder.root()).unwrap();
         let absolute = top.path().join("escaped").display().to_string();
+        // Three ways out: the parent folder, a link, and an absolute path.
         for name in ["../escaped", "link/escaped", &absolute] {
             let mut archive = tar::Builder::new(Vec::new());
             entry(&mut archive, EntryType::Symlink, "link", top.path());

@@ -77,6 +77,7 @@ impl Args {
         if self.is_on && is_series && replay.is_some() {
             self.new_timing = true;
         }
+
         let original = match replay.as_deref().map(RunFolder::open) {
             Some(Ok(folder)) => find_original(folder)?,
             // The caller reports a folder that cannot be opened.
@@ -89,6 +90,7 @@ impl Args {
             *replay = Some(original.folder.root().to_owned());
             self.inherit(original)?;
         }
+
         if self.stop_at.is_some() && !self.is_repetition() {
             return Err(Failure::usage(
                 "`--stop-at` needs `--replay` of a run that was made with `--exact`",
@@ -97,6 +99,7 @@ impl Args {
                 "`harness run --replay RUN --exact --until-failure` makes one from a failed run",
             ));
         }
+
         if self.is_on {
             check_system(&request.system, request.hosts.is_some())?;
         } else if self.kernel.is_some() || !self.exact_files.is_empty() {
@@ -114,10 +117,12 @@ impl Args {
         if self.kernel.is_none() && original.record.kernel.is_file() {
             self.kernel = Some(original.record.kernel.clone());
         }
+
         if self.new_timing {
             self.exact_files.extend(original.record.named.iter().cloned());
             return Ok(());
         }
+
         let typed = self.options;
         let recorded = setup.options;
         for (flag, is_new) in [
@@ -132,6 +137,7 @@ impl Args {
                 .hint("leave it out, or add `--until-failure` to try new timings"));
             }
         }
+
         self.options = recorded;
         self.stop = self.stop_at.map(|point| stop_time(point, &original.folder)).transpose()?;
         self.original = Some(Arc::new(original));
@@ -227,8 +233,10 @@ mod tests {
         record.setup.options.fail_fast = true;
         let exact = run_in(top.path(), "exact", Some(record));
         for (flags, is_repetition) in [
+            // A single replay repeats the timing and the options of its original.
             ("--quiet", true),
             ("--exact", true),
+            // A series, or the flag itself, asks for a new timing.
             ("--count 3", false),
             ("--exact --until-failure", false),
             ("--exact --new-timing", false),
@@ -241,6 +249,8 @@ mod tests {
                 "{flags}"
             );
         }
+
+        // The replay of a stopped replay repeats the original run, and may stop at another time.
         let (changed, is_exact, difference) = Default::default();
         let replay = Some(Replay { of: exact.clone().into(), changed, is_exact, difference });
         let record = Record { replay, stop: Some(Stop::default()), ..Record::example() };

@@ -194,8 +194,10 @@ mod tests {
         let channel = Channel::create(&"job", Some(Duration::MAX)).unwrap();
         assert_eq!(channel.get(Word::Stop), NEVER);
         assert_eq!(channel.receive::<String>().unwrap(), "job");
+
         channel.write_archive(|out| out.write_all(b"files")).unwrap();
         assert_eq!(&channel.archive().unwrap()[..], b"files");
+
         channel.set(Word::ArchiveBytes, SIZE);
         assert!(channel.archive().is_err());
     }

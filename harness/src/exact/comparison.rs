@@ -87,14 +87,18 @@ fn difference(
         };
         Some(Difference { place, recorded: describe(recorded), replayed: describe(outputs) })
     };
+
     let names = names(replay);
     if recorded.is_empty() {
         return by_digests("the original has left nothing to compare".to_owned(), &names[0]);
     }
+
     for name in names.iter().chain(recorded.keys()) {
         if recorded.get(name) == outputs.get(name) {
             continue;
         }
+
+        // The lines of the original are evidence only if its file still has the recorded digest.
         let old = if recorded.contains_key(name) { read(&original.folder, name) } else { None };
         let is_original_intact = old.as_ref().map(digest).as_ref() == recorded.get(name);
         if !is_original_intact {
@@ -103,6 +107,7 @@ fn difference(
                 name,
             );
         }
+
         let old = old.unwrap_or_default();
         let new = read(replay, name).unwrap_or_default();
         let is_replay_cut = !is_complete && old.starts_with(&new);
@@ -123,6 +128,7 @@ fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
         Some(line) => label(String::from_utf8_lossy(line).trim_end(), SHOWN_CHARACTERS),
         None => "the end of the file".to_owned(),
     };
+
     let mut old_lines = old.split_inclusive(|byte| *byte == b'\n');
     let mut new_lines = new.split_inclusive(|byte| *byte == b'\n');
     let mut difference = None;
@@ -135,6 +141,7 @@ fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
         if old_line == new_line {
             continue;
         }
+
         let place = format!("line {number} of {name}");
         difference = Some(Difference { place, recorded: show(old_line), replayed: show(new_line) });
         // The header of a record is no event, and differs by the start time after any change. It is
@@ -191,11 +198,14 @@ mod tests {
     fn a_replay_that_differs_shows_its_first_different_event() {
         let old = ("a\nb\nc\n", "log\n", true);
         assert_eq!(compare(old, old, None), None);
+
+        // The headers differ too, but the first different event is shown.
         let found = compare(old, ("later\nx\ny\n", "other\n", true), None).unwrap();
         assert_eq!(
             [found.place, found.recorded, found.replayed],
             ["line 2 of history.jsonl", "b", "x"]
         );
+
         assert_eq!(
             compare(old, (old.0, "other\n", true), None).unwrap().place,
             "line 1 of nodes/n1/log"
@@ -235,6 +245,8 @@ mod tests {
             super::compare(&Original { folder, record }, &again, &mut replayed);
             replayed.replay.unwrap().is_exact
         };
+
+        // A whole replay must be equal, and a stopped one a prefix.
         assert!(is_exact("header\na\nb\n", Some(1)) && is_exact("header\na\n", None));
         assert!(!is_exact("header\na\nc\n", Some(1)));
         assert!(!is_exact("header\na\nb\n", Some(255)));

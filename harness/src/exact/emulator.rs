@@ -94,10 +94,12 @@ impl Emulator {
         let mut console = Console::create(folder, Secrets::known()).map_err(failed)?;
         let mut errors = memory_file().map_err(failed)?;
         let mut process = self.spawn(boot, channel, &console.serial, &errors).map_err(failed)?;
+
         let ending =
             watch(&mut process, channel, &mut console, screen, signals, Limits::of(boot.plan.time));
         drop(process);
         console.relay(screen).map_err(failed)?;
+
         let why = match ending.map_err(failed)? {
             Ending::Done => match channel.receive() {
                 Ok(outcome) => return Ok(outcome),
@@ -106,6 +108,8 @@ impl Emulator {
             Ending::Interrupted => return Ok(GuestOutcome::Abandoned),
             Ending::Broken(why) => why,
         };
+
+        // The failure quotes what QEMU wrote to stderr, if that can be read.
         let mut said = String::new();
         let _ = errors.rewind().and_then(|()| errors.take(4096).read_to_string(&mut said));
         let failure = Failure::environment(format!("the emulated machine {why}"))
@@ -127,6 +131,7 @@ impl Emulator {
         let size = channel::SIZE;
         let slot = channel::SLOT;
         let init = channel::INIT;
+
         let mut command = Command::new(&self.program);
         command.args(MACHINE.split_whitespace());
         command.args(["-seed", &boot.timing.derive("machine").to_string()]);
@@ -142,6 +147,7 @@ impl Emulator {
         // Huge pages make the look-up of translated code faster.
         command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?);
+
         let parent = getpid();
         let prepare = move || {
             // Clear close-on-exec, so that QEMU inherits the descriptors.
@@ -153,6 +159,7 @@ impl Emulator {
             // No signal comes if the parent has died before the call above.
             if getppid() == parent { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
         };
+
         // SAFETY: the closure only makes system calls, and allocates nothing.
         unsafe { command.process_group(0).pre_exec(prepare) };
         tracing::debug!("starting {command:?}");
@@ -244,12 +251,14 @@ fn watch(
             };
             return Ok(Ending::Broken(why));
         }
+
         let guest_now = Duration::from_nanos(channel.get(Word::Clock));
         if guest_now != guest_clock {
             guest_clock = guest_now;
             clock_advanced_at = Instant::now();
         }
         screen.refresh(guest_clock);
+
         let ending = if signals.any() {
             Some(Ending::Interrupted)
         } else {
@@ -263,6 +272,7 @@ fn watch(
             channel.set(Word::Abandon, 1);
             abandoned = Some((ending, Instant::now()));
         }
+
         std::thread::sleep(POLL_INTERVAL);
     }
 }
@@ -369,6 +379,7 @@ mod tests {
     fn a_machine_that_hangs_or_crashes_is_ended_and_keeps_its_console() {
         for (script, clock, why) in [
             ("exec sleep 60", 1, "has hung for 200ms"),
+            // The machine's clock is already beyond the limit of its run.
             ("exec sleep 60", 1000, "has not ended its run within 15m"),
             ("exit", 1, "has crashed"),
         ] {

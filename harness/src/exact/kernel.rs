@@ -152,20 +152,25 @@ mod tests {
                 .unwrap();
             path
         };
+
+        // A kernel has its magic at offset 0x202, and then a pointer to its version.
         let image = [&[0; 0x202][..], b"HdrS\0\0\0\0\0\0\0\0\x10\09.9-test (builder)\0"].concat();
         let kernel = Kernel::find(Some(&write("boot/vmlinuz", &image))).unwrap();
         assert_eq!(kernel.version, "9.9-test");
+
         write(
             "lib/modules/9.9-test/modules.builtin",
             b"kernel/fs/fuse/fuse.ko\nkernel/drivers/net/veth.ko\n",
         );
         write("lib/modules/9.9-test/kernel/drivers/net/tun.ko", b"plain");
         assert!(kernel.modules().unwrap_err().message.contains("overlay.ko"));
+
         let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         packed.write_all(b"packed").unwrap();
         write("lib/modules/9.9-test/kernel/fs/overlayfs/overlay.ko.gz", &packed.finish().unwrap());
         let wanted = [("tun.ko", b"plain".to_vec()), ("overlay.ko", b"packed".to_vec())];
         assert_eq!(kernel.modules().unwrap(), wanted);
+
         let refused = Kernel::find(Some(&write("boot/config", b"text"))).err().unwrap();
         assert!(refused.message.ends_with("is not a Linux kernel for x86-64"));
     }

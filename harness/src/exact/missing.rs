@@ -108,8 +108,10 @@ mod tests {
             excuse(&VerdictDocument::of("run", checks.collect()), hints).is_some()
         };
         let hints = ["the machine lacks a".to_owned()];
+
         assert!(is_excused(&[CheckName::Crashes, CheckName::Recovery], &hints));
         assert!(!is_excused(&[CheckName::Crashes, CheckName::Linearizable], &hints));
+        // An excuse needs both a missing file and a failure.
         assert!(!is_excused(&[CheckName::Crashes], &[]) && !is_excused(&[], &hints));
     }
 

@@ -70,6 +70,8 @@ pub(crate) fn execute(
     plan.write_to(folder)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
     let ended = emulate(args, plan, folder, screen, signals);
+
+    // If the run failed, its folder must say so, even when the machine wrote no error.
     let is_error = |document: VerdictDocument| document.verdict == Verdict::Error;
     if let Err(failure) = &ended
         && !judging::read_verdict(folder).is_some_and(is_error)
@@ -77,6 +79,7 @@ pub(crate) fn execute(
         // The failure is reported anyway.
         let _ = write_json(&folder.verdict(), &judging::error_document(&folder.name(), failure));
     }
+
     // The report is written again, because the one from the machine has the name that the folder had there.
     if folder.history().exists()
         && let Err(error) = report::write(folder)
@@ -99,6 +102,7 @@ fn emulate(
     let (mut record, kernel, image) = setup::prepare(args, plan, &emulator, screen)?;
     record.write(folder)?;
     let image = image::cache::store(image, |done, total| screen.packed(done, total))?;
+
     let job = Job {
         plan: plan.clone(),
         setup: record.setup.clone(),
@@ -107,8 +111,10 @@ fn emulate(
     let channel = Channel::create(&job, args.stop).map_err(|error| {
         Failure::environment(format!("cannot create the memory that the machine shares: {error}"))
     })?;
+
     let boot = emulator::Boot { kernel: &kernel.path, image, timing: record.setup.timing, plan };
     let outcome = emulator.run(&boot, &channel, folder, screen, signals)?;
+
     if channel.is_done() {
         let unpacked = channel.archive().and_then(|bytes| archive::unpack(&bytes[..], folder));
         unpacked.map_err(|error| {
@@ -116,6 +122,7 @@ fn emulate(
                 .hint("`--results DIR` puts run folders elsewhere")
         })?;
     }
+
     record.outputs = comparison::digests(folder);
     record.exit = match outcome {
         GuestOutcome::Finished { code } | GuestOutcome::Failed { code, .. } => Some(code),
@@ -129,6 +136,7 @@ fn emulate(
         comparison::compare(original, folder, &mut record);
     }
     record.write(folder)?;
+
     if args.stop.is_some() && record.is_complete {
         screen.warn("the run has ended before the time of `--stop-at`");
     }
@@ -178,6 +186,7 @@ fn conclude(
             });
         }
     };
+
     if exit != Exit::Valid {
         let hints = missing::note(folder, record, &[])?;
         if let Some(failure) = missing::excuse(&verdict, &hints) {

@@ -196,8 +196,10 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let folder = RunFolder::at(top.path());
         assert!(Record::read(&folder).unwrap().is_none());
+
         Record::example().write(&folder).unwrap();
         assert!(Record::read(&folder).unwrap().is_some());
+
         Record { exact: 2, ..Record::example() }.write(&folder).unwrap();
         assert!(Record::read(&folder).unwrap_err().message.ends_with("version is 2, not 1"));
     }

@@ -126,8 +126,10 @@ mod tests {
         let line = console_line(&Event::Progress(progress.clone()), Duration::ZERO).unwrap();
         let terminal = Terminal::new(true);
         let screen = Screen::new(&terminal, true);
+
         assert!(!screen.relay(&line));
         assert_eq!(*screen.work.borrow(), Some(progress));
+        // Any other line is kept.
         assert!(screen.relay("Kernel panic") && screen.relay("| short"));
     }
 }

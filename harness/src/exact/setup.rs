@@ -29,22 +29,27 @@ pub(super) fn prepare(
 ) -> Result<(Record, Kernel, Image), Failure> {
     let kernel = Kernel::find(args.kernel.as_deref())?;
     let original = args.original.as_ref().map(|original| &original.record);
+    // A replay also gets the files that were named for its original.
     let absolute =
         args.exact_files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone()));
     let named: BTreeSet<_> =
         absolute.chain(original.into_iter().flat_map(|record| record.named.clone())).collect();
+
     let base = Image::base(&kernel)?;
     let (setup, image) = setup_and_image(args, plan, &named, base)?;
     let inputs = input_digests(emulator, &kernel, plan, &setup)?;
     let files = image.digests();
+
     let replay = args.original.as_ref().map(|original| Replay {
         of: original.folder.root().to_owned(),
         changed: show_changes(&original.record, &inputs, &files, screen),
         is_exact: false,
         difference: None,
     });
+
     let about = format!("{}, Linux {}, timing {}", emulator.version, kernel.version, setup.timing);
     screen.say("Emulating", &about);
+
     let record = Record {
         exact: record::FORMAT,
         setup,
@@ -80,6 +85,7 @@ fn setup_and_image(
             return Ok((original.setup.clone(), image));
         }
     }
+
     let timing = match original {
         Some(record) => record.setup.timing,
         None => timing(args, plan)?,

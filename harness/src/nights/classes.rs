@@ -37,6 +37,7 @@ pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
     let tested = TestedClasses::of(night);
     let unavailable = BTreeSet::from_iter(night.runs.iter().flat_map(|run| &run.unavailable));
     let mut warnings = Vec::from_iter(unavailable.into_iter().cloned());
+
     let combinations = &night.header.plan.combinations;
     let mut untested = vec![BTreeSet::new(); combinations.len()];
     for run in &night.runs {
@@ -49,6 +50,7 @@ pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
             warnings.push(format!("no complete run of `{}` tested {classes}", planned.command));
         }
     }
+
     for (index, planned) in combinations.iter().enumerate() {
         if lacks_failover(night.runs.iter().filter(|run| run.id.combination == index)) {
             let command = &planned.command;
@@ -57,6 +59,7 @@ pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
             ));
         }
     }
+
     let steered = night.runs.iter().filter(|run| run.faults.is_some()).count();
     if steered > 0 {
         let runs = count(steered as u64, "run");

@@ -51,6 +51,7 @@ pub(super) fn count_runs<'a>(
     group: &FailureGroup<'_>,
     journals: &[&'a NightJournal],
 ) -> Vec<NightCounts<'a>> {
+    // Only a run that is like one that failed could have had the failure.
     let mut failed_with = Vec::new();
     for occurrence in group.nights.iter().flatten() {
         let settings = played(occurrence.night, occurrence.run);
@@ -58,6 +59,7 @@ pub(super) fn count_runs<'a>(
             failed_with.push(settings);
         }
     }
+
     let system = &group.example().run.system;
     let sought = sought(group);
     let mut counts = Vec::new();
@@ -111,12 +113,15 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
     let own_night = NightJournal::read(night_folder).ok()?;
     let own = own_night.runs.iter().find(|run| run.folder == folder.name())?;
     let header = &own_night.header;
+
+    // Without a hash of the files, no earlier night is known to have tested the same code.
     let earlier =
         Vec::from_iter(own_night.earlier_nights(night_folder.parent()?).filter(|night| {
             !header.files.is_empty()
                 && night.header.files == header.files
                 && night.header.commit == header.commit
         }));
+
     let mut trials = Vec::new();
     for night in earlier.iter().chain([&own_night]) {
         let is_alike = |run: &&RunRecord| played(night, run).is_like(&played(&own_night, own));

@@ -37,12 +37,14 @@ pub(crate) fn run(
             format!("the plan has {} for {} shards", count(total as u64, "run"), shard.count);
         return Err(Failure::usage(message).hint("use fewer shards or more `seeds`"));
     }
+
     let mut waiting = plan.runs(shard);
     announce(
         quiet,
         "Planning",
         &format!("{} of `{}`", count(waiting.len() as u64, "run"), plan.name),
     );
+
     let Preparation { impossible, mut steering, files } = prepare(&plan, args)?;
     impossible.values().for_each(|why| announce(false, "Warning", why));
     let fails_fast =
@@ -50,6 +52,7 @@ pub(crate) fn run(
     if !plan.known.is_empty() && plan.combinations.iter().any(fails_fast) {
         announce(quiet, "Ignoring", "`fail-fast`, so that no known failure ends a run early");
     }
+
     let mut writer = open(new_header(&plan, shard, files, args), args)?;
     recall(&mut steering, &writer.journal, &args.results);
     let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
@@ -58,8 +61,11 @@ pub(crate) fn run(
     let gaps: BTreeSet<&String> =
         waiting.iter().filter_map(|run| impossible.get(&run.combination)).collect();
     waiting.retain(|run| !impossible.contains_key(&run.combination));
+
     announce(quiet, "Running", &forecast(&writer.journal, &waiting, args.jobs));
     execute(&plan, &mut writer, waiting, steering, args, signals)?;
+
+    // An interrupted night gets no end, so that it can be resumed.
     if !signals.any() {
         gaps.into_iter().try_for_each(|why| writer.append(JournalLine::Gap(why.clone())))?;
         writer.append(JournalLine::End)?;
@@ -99,6 +105,7 @@ fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
     let mut files = TestedFiles::new();
     let mut known = Subject::default();
     let mut shared_network = None;
+
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
         let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
             Err(failure) => failure,
@@ -113,6 +120,7 @@ fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
                 continue;
             }
         };
+
         let is_misspelled = failure.is_unknown_name();
         let failure = failure.within(&format!("`{command}` cannot run"));
         let can_nothing_run = reasons.len() + 1 == plan.combinations.len();
@@ -121,6 +129,7 @@ fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
         }
         reasons.insert(position, masked(&failure.message));
     }
+
     if let Some(shared_network) = shared_network {
         reader::output::terminal::announce_shared_network(shared_network);
     }
@@ -216,6 +225,7 @@ fn execute(
             .is_none_or(|budget| spent_before + start.elapsed() + duration_of(*run) <= budget)
     };
     let mut waiting = waiting.into_iter().filter(fits_budget);
+
     let mut pool = RunPool::new(&runs_folder, signals)?;
     let mut jobs = Jobs::at_most(args.jobs.into());
     while !signals.any() {
@@ -231,6 +241,7 @@ fn execute(
             }
             pool.add((run, faults), command, duration_of(run));
         }
+
         if pool.running() == 0 {
             break;
         }
@@ -238,6 +249,7 @@ fn execute(
         let Some(((run, faults), document)) = pool.wait_within(Throttle::INTERVAL) else {
             continue;
         };
+
         let shown = command_of(plan, run, faults.as_deref(), args).without_secrets();
         let mut record =
             RunRecord { faults, ..RunRecord::new(run, &shown, &document, &runs_folder) };
@@ -247,6 +259,7 @@ fn execute(
         record.has_slower_timers = played.has_slower_timers;
         record.search_logs(&plan.known, &folder);
         steering.entry(run.combination).or_default().add(&folder, &record.distinct_failures());
+
         let line = result_line(&record, &shown);
         writer.append(JournalLine::Run(Box::new(record)))?;
         writer.append(JournalLine::Spent(spent_before + start.elapsed()))?;

@@ -55,6 +55,7 @@ pub(super) fn terminal(summary: &NightSummary<'_>, page: &str, style: &Style) ->
         }
         lines.push(String::new());
     }
+
     lines.extend(omitted(summary));
     lines.extend(summary.notes().map(|(label, text)| style.labelled(label, &printable(&text))));
     lines.push(style.labelled(&style.verdict(summary.verdict), &summary.headline()));
@@ -74,6 +75,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
         format!("### {}: {}", summary.verdict.to_string().to_uppercase(), summary.headline()),
         escape_markdown(&format!("{} · plan: {}", summary.counts(), summary.name)),
     ];
+
     for row in summary.rows().take(SHOWN) {
         let (badge, _) = row.badge();
         let title = format!("{badge} {} · {}", row.id, row.title);
@@ -84,6 +86,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
             _ => format!("- {label}: {}", escape_markdown(&text)),
         });
         blocks.push(Vec::from_iter(items).join("\n"));
+
         // A command has no line break after `escaped`, so it cannot close the fence.
         let commands: String =
             summary.commands(row).iter().map(|(_, command)| escaped(command) + "\n").collect();
@@ -94,6 +97,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
             blocks.push(format!("{TO_ACCEPT}\n\n```toml\n{entry}```"));
         }
     }
+
     let notes = summary.notes().take(SHOWN).map(|(label, text)| format!("{label}: {text}."));
     blocks.extend(omitted(summary).into_iter().chain(notes).map(|note| escape_markdown(&note)));
     blocks.push(table(
@@ -125,6 +129,7 @@ fn case(
 ) -> TestCase {
     let valid = runs.iter().filter(|run| run.verdict == Verdict::Valid).count();
     let mut case = TestCase::new(command, Verdict::Valid, &count(valid as u64, "valid run"));
+
     for row in &summary.failures {
         let occurrences = row.group.latest().iter();
         let own = occurrences.filter(|seen| seen.run.id.combination == runs[0].id.combination);
@@ -138,6 +143,7 @@ fn case(
             case.is_known = row.status == FailureStatus::Known;
             case.message = message;
         }
+
         case.lines.push(format!("{} · {}", row.id, row.title));
         if !promise.is_empty() {
             case.lines.push(format!("Broken promise: {promise}"));

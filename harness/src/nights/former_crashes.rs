@@ -89,6 +89,7 @@ fn recorded_again(
 ) -> Option<Vec<String>> {
     let log = folder.logs().into_iter().find(|log| log.name == crash.node.to_string())?;
     let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
+
     let mut lines = VecDeque::new();
     let end = Nanos(crash.time.0.saturating_add(STAMP_DELAY_NANOS));
     while let Ok(Some(line)) = reader.next_line()

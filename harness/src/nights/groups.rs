@@ -109,9 +109,11 @@ impl<'a> FailureGroup<'a> {
                 DistinctFailure::of_answer_kind(occurrence.counted_as.clone());
             failure = DistinctFailure { signature, title, gravity, ..failure };
         }
+
         let subject = subject(occurrence.night.command(occurrence.run), &failure.check);
         let mut lacked = String::new();
         let mut cause = None;
+        // The first measured cause whose classes all came before the failure is its cause. The others go into its name.
         for measured in causes {
             if measured.subject != subject || !failure.has_id(&measured.cause.id) {
                 continue;
@@ -315,11 +317,13 @@ pub(super) fn group<'a>(
             let by_length = a.run.seconds.total_cmp(&b.run.seconds);
             rank(a).cmp(&rank(b)).then(by_length).then(a.run.id.cmp(&b.run.id))
         });
+
         for occurrence in occurrences {
             let occurrence = under_neighbour(occurrence, &groups, index, group_of);
             let own = group_of(&occurrence);
             let key = successor(&groups, &occurrence, &own, index).unwrap_or_else(|| own.key());
             let runs = &mut groups.entry(key).or_insert(own).nights[index];
+            // A run counts only once for each failure.
             if runs.iter().all(|seen| !std::ptr::eq(seen.run, occurrence.run)) {
                 runs.push(occurrence);
             }
@@ -342,6 +346,7 @@ fn under_neighbour<'a>(
     if neighbours.is_empty() || is_listed(&group_of(&occurrence)) {
         return occurrence;
     }
+
     for counted_as in neighbours {
         let counted = Occurrence { counted_as, ..occurrence };
         let neighbour = group_of(&counted);

@@ -25,6 +25,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
     let trend_title = if summary.journal.is_series { "Totals" } else { "Night by night" };
     let about_moments = "The counts include earlier runs. Once they stop growing, more runs reach no new injection points.";
+
     let body = html! {
         style { (PreEscaped(include_str!("night.css"))) }
         main class="night" {

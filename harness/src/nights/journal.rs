@@ -202,6 +202,7 @@ impl NightJournal {
             Record::Absent => return Err(unreadable("there is no such file")),
             Record::Unreadable(why) => return Err(unreadable(&why)),
         };
+
         // The header holds the plan, without which the other lines mean nothing.
         let Some(header) = lines.header() else {
             let problem = lines.damage().problem().unwrap_or_else(|| "is empty".to_owned());

@@ -29,6 +29,7 @@ pub(crate) fn merge(
             "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
         ));
     };
+
     let count = first.shard.count;
     let mut header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
     if shards.values().any(|shard| shard.header.commit != first.commit) {
@@ -37,16 +38,19 @@ pub(crate) fn merge(
     } else if shards.values().any(|shard| shard.header.files != first.files) {
         announce(false, "Warning", "the shards tested different files, programs or libraries");
     }
+
     let total_runs = shards.values().map(|shard| shard.runs.len()).sum();
     refuse_to_lose_runs(results, &header, total_runs)?;
     let mut writer = JournalWriter::create(results, header)?;
     // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
+
     for number in 1..=count {
         let Some(shard) = shards.get(&number) else {
             writer.append(JournalLine::Gap(format!("shard {number}/{count} is missing")))?;
             continue;
         };
+
         announce(quiet, "Merging", &shard.folder.display().to_string());
         for gap in &shard.gaps {
             writer.append(JournalLine::Gap(gap.clone()))?;
@@ -118,6 +122,7 @@ fn read_shards(
         let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
         find_nights(fs::canonicalize(path).map_err(unreadable)?, DEPTH, &mut folders);
     }
+
     let mut shards: BTreeMap<usize, NightJournal> = BTreeMap::new();
     for folder in folders {
         // A damaged shard counts as missing, and must not hide the failures in the others.
@@ -126,6 +131,7 @@ fn read_shards(
         else {
             continue;
         };
+
         // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
         let is_earlier = fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results));
         if shard.header.shard == Shard::SINGLE && !is_earlier {
@@ -135,12 +141,14 @@ fn read_shards(
             ))
             .hint("name only the folders of `harness nightly --shard I/N`"));
         }
+
         // An upload may turn the link `latest` into a second copy of a shard.
         let is_copy =
             |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;
         if shard.header.shard == Shard::SINGLE || shards.values().any(is_copy) {
             continue;
         }
+
         for other in shards.values() {
             require_same_night(other, &shard)?;
         }

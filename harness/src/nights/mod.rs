@@ -85,6 +85,7 @@ pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
         Some("valid") => summary.verdict = Verdict::Valid,
         _ => {}
     }
+
     let finding = match summary.split_failures() {
         _ if summary.verdict != Verdict::Invalid => summary.headline(),
         ([], _) => summary.headline(),
@@ -97,6 +98,7 @@ pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
             )
         }
     };
+
     let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));
     (summary.verdict, finding + &missed.collect::<String>(), summary.counts())
 }
@@ -111,6 +113,7 @@ pub(crate) fn publish(
     let earlier = compared_nights(journal, journal.earlier_nights(results));
     let summary = NightSummary::new(journal, &earlier);
     let json = format!("{:#}\n", serde_json::json!(summary));
+
     let mut exit = Exit::from(summary.verdict);
     for (name, text) in [
         (PAGE, &html::page(&summary)),
@@ -124,6 +127,7 @@ pub(crate) fn publish(
             exit = exit.worse(Exit::Error);
         }
     }
+
     let text = match output.json {
         true => json,
         false => formats::terminal(&summary, PAGE, &Style::stdout()),

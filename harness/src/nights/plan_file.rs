@@ -49,11 +49,13 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         let (at, why) = toml_error(text, &error);
         Failure::usage(format!("line {}: {why}", line_of(text, at)))
     })?;
+
     let budget = defaults.remove("budget").map(|value| {
         duration::parse(&scalar("budget", &value)?)
             .map_err(|e| Failure::usage(format!("`budget`: {e}")))
     });
     let known = defaults.remove("known").map(entry::parse_all).transpose()?.unwrap_or_default();
+
     let tables: Vec<Table> = match defaults.remove("runs") {
         Some(runs) => runs.try_into().unwrap_or_default(),
         None => Vec::new(),
@@ -63,6 +65,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
             "it has no `[[runs]]` table; write that heading, with both pairs of brackets",
         ));
     }
+
     let combinations = expand_all(tables, &defaults)?;
     let plan =
         NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known };
@@ -164,11 +167,13 @@ fn with_each_value(
         1..=MAX_COMBINATIONS => {}
         _ => return Err(too_large()),
     }
+
     let set = |command: &RunCommand, value: &Value| match (is_switch, value.as_bool()) {
         (true, Some(is_on)) => Ok(command.clone().with_switch(key, is_on)),
         (true, None) => Err(Failure::usage(format!("`{key}` must be true or false"))),
         (false, _) => Ok(command.clone().with(key, scalar(key, value)?)),
     };
+
     let mut expanded = Vec::new();
     for command in commands {
         for value in values {

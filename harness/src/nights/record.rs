@@ -126,9 +126,11 @@ impl RunRecord {
             Some(folder) if !found.is_empty() => read_cluster_events(folder).0,
             _ => Vec::new(),
         };
+
         // The plan is needed only to describe a violation.
         let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
         let plan = failed_folder.as_ref().and_then(|folder| read_plan(folder).ok());
+
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = Vec::from_iter(
             document.coverage.faults.iter().filter(|(_, class)| class.effective > 0),
@@ -137,6 +139,7 @@ impl RunRecord {
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
         let undecided = Vec::from_iter(document.checks.iter().filter(is_undecided));
+
         Self {
             id,
             seed: command.value("seed").unwrap_or_default().to_owned(),
@@ -217,6 +220,7 @@ fn recorded_failures(
         let of_check = Vec::from_iter(found.iter().filter(|other| other.check == failure.check));
         // The exhibits of a check show only its first failure.
         let exhibits = if of_check[0] == failure { std::slice::from_ref(check) } else { &[] };
+
         let headline = label(&failure.headline, LINE_LIMIT);
         let suspects = receipts.iter().filter(|receipt| failure.suspects.contains(&receipt.id));
         recorded.push(RecordedFailure {

@@ -161,6 +161,7 @@ impl<'a> FailureRow<'a> {
         let tonight = nights.len() - 1;
         let episode = Episode::latest(&group, &nights);
         let example = group.example();
+
         let listing_in = |night: usize| match example.failure.verdict {
             Verdict::Invalid => Listing::new(&group, &journals[night].header.plan, journals),
             _ => Listing::default(),
@@ -169,10 +170,12 @@ impl<'a> FailureRow<'a> {
         // An entry that is unchanged since before the failure came back must not accept the regression.
         let is_left_over =
             episode.gone_before.is_some() && listing.reason == listing_in(episode.first - 1).reason;
+
         let oldest = if episode.novelty.is_some() { episode.first } else { 0 };
         let earlier = nights[oldest..tonight].iter().filter(|night| night.failed > 0);
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
+
         let id = match listing.reason {
             Some(_) if example.is_converted() => listing.entries[0].id.clone(),
             _ => group.id_in(&journals[tonight].header.plan),
@@ -181,6 +184,7 @@ impl<'a> FailureRow<'a> {
             true => group.failure.title.clone(),
             false => format!("{}: {}", group.subject, group.failure.title),
         };
+
         Self {
             id,
             verdict: example.failure.verdict,
@@ -262,6 +266,7 @@ impl<'a> FailureRow<'a> {
             notes.extend(seen.map(|text| ("Seen", text)));
         }
         notes.extend(self.cause_note().map(|text| ("Cause", text)));
+
         if self.verdict != Verdict::Invalid {
             return notes;
         }
@@ -275,6 +280,7 @@ impl<'a> FailureRow<'a> {
             }
             notes.extend(self.episode.novelty.map(|text| ("Differs", text.to_owned())));
         }
+
         let can_advise = self.tonight().can_advise();
         let advice = match self.status {
             _ if !can_advise => "",
@@ -284,6 +290,7 @@ impl<'a> FailureRow<'a> {
             }
             _ => "",
         };
+
         let conditions = self.conditions_note().unwrap_or_default();
         notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{conditions}{advice}"))));
         if can_advise && self.status != FailureStatus::Gone {

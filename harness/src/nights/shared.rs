@@ -16,16 +16,20 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> Option<String> {
     if all.iter().any(Occurrence::is_converted) {
         return None;
     }
+
     let each = if all.len() == 1 { "" } else { "each time " };
     if all.iter().all(|seen| seen.failure.is_of_crash_state()) {
         return Some(format!("{each}on a copy of the files after a simulated power loss"));
     }
+
     let early = all.iter().filter(|seen| earlier_classes(seen).is_empty()).count();
     if early == all.len() {
         return Some(format!("{each}before any fault had an effect"));
     } else if early > 0 {
         return Some(format!("in {early} of these runs before any fault had an effect"));
     }
+
+    // Prefer the classes that every run suspects. Otherwise take those that came earlier in every run.
     let mut shared = intersection(all.iter().map(|seen| seen.recorded.suspect_classes.clone()));
     if shared.is_empty() {
         shared = intersection(all.iter().map(earlier_classes));
@@ -33,11 +37,13 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> Option<String> {
     if shared.is_empty() {
         return Some("after different faults; these runs share no class".to_owned());
     }
+
     let mut passes = Vec::new();
     for class in &shared {
         let runs = passes_without(class, group);
         passes.extend((runs > 0).then(|| format!("{} without {class}", count(runs, "run"))));
     }
+
     let mut text = format!("{each}after {}", Vec::from_iter(shared).join(", "));
     if !passes.is_empty() {
         text += &format!("; not in {}", passes.join(", or in "));

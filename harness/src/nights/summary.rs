@@ -116,23 +116,29 @@ impl<'a> NightSummary<'a> {
         let mut combinations = runs_by_combination(journal);
         let mut gaps = untested_parts(journal, &planned, &combinations);
         combinations.retain(|combination| !combination.runs.is_empty());
+
         let rows = rows(journal, earlier);
         let has_row = |entry| rows.iter().any(|row| row.listing.entries.contains(&entry));
         let unseen_known =
             plan.known.keys().filter(|entry| !has_row(*entry)).map(|entry| &entry.id).collect();
         let (failures, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(FailureRow::occurs);
+        // A failure can be gone only if the night was complete.
         let (gone, absent) =
             others.into_iter().partition(|row| gaps.is_empty() && is_retested(row, journal));
+
         // The worst failure comes first, so if that one is known, every violation is.
         let are_all_known = failures.first().is_some_and(|row| row.status == FailureStatus::Known);
         if are_all_known {
             gaps.extend(hidden_gaps(&combinations));
         }
+
+        // A run that only left classes untested counts as decided if other runs tested them.
         let tested = TestedClasses::of(journal);
         let completed_by_others =
             journal.runs.iter().filter(|run| tested.completes(run)).count() as u64;
         let is_decided = totals.unknown + totals.error == completed_by_others
             && failures.iter().all(|row| row.verdict == Verdict::Invalid);
+
         Self {
             format: FORMAT,
             name: match shard {
@@ -191,6 +197,7 @@ impl<'a> NightSummary<'a> {
         if !row.occurs() || example.folder.is_empty() {
             return Vec::new();
         }
+
         let run = shell_path(&self.journal.run_folder(example).root().to_string_lossy());
         let occurrence = row.group.example();
         let failure = occurrence.failure;
@@ -204,6 +211,7 @@ impl<'a> NightSummary<'a> {
             } else {
                 (format!(" --failure {}", shell_word(&failure.id())), "")
             };
+
         let mut commands = Vec::new();
         if row.status != FailureStatus::Known {
             commands.push(("Logs", format!("harness logs {run}{around}")));
@@ -223,6 +231,7 @@ impl<'a> NightSummary<'a> {
             [] => "No violation was found".to_owned(),
             _ => format!("Only known failures were found ({})", violations.len()),
         };
+
         match self.verdict {
             Verdict::Invalid if self.journal.is_series => failures,
             Verdict::Invalid => {
@@ -290,6 +299,7 @@ impl<'a> NightSummary<'a> {
             Some(seconds) => (records::values::text::duration((seconds * 1e9) as u64), seconds),
             None => missing(),
         };
+
         let row = |night: &NightTotals<'_>| {
             [
                 without_bar(night.minute()),

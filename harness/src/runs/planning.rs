@@ -53,6 +53,7 @@ pub(super) fn replay_plan(
     if args.exact.is_on {
         exact::check_system(&plan.system, !plan.hosts.is_empty())?;
     }
+
     // Strikes, the faults aimed at moments, are recorded in the log of moments.
     if plan.pacing.strikes_moments && !args.exact.is_repetition() {
         let log = moments::read(&folder)?.unwrap_or_default();
@@ -65,10 +66,12 @@ pub(super) fn replay_plan(
             entry.limit_wait(run_time);
         }
     }
+
     locate_files(&mut plan, &folder, args, needs_checkout)?;
     if let Some(hosts) = &args.request.hosts {
         plan.move_to(hosts)?;
     }
+
     if plan.containers.is_some() {
         terminal::announce(args.output.quiet, "Reading", &plan.system);
     }
@@ -76,6 +79,7 @@ pub(super) fn replay_plan(
     plan.check()
         .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
     drop(progress);
+
     terminal::announce(args.output.quiet, "Testing", &masked(&tested_files(&plan)));
     Ok(plan)
 }

@@ -36,6 +36,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         if original.is_some() { Steering::default() } else { Steering::new(&args.request, first) };
     // The page only shows the command, so arguments that a child process could not get are no error.
     let command = RunCommand::of_series(std::env::args_os()).unwrap_or_default();
+
     let mut series = Series {
         args,
         first,
@@ -48,6 +49,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         trials: SeriesTrials::new(original.as_ref(), args.work_limit().is_some()),
         original,
     };
+
     announce(first, &series.screen);
     series.announce_first_settings();
     series.screen.release_warnings(true);
@@ -56,6 +58,7 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
     } else {
         series.run_in_turn()?
     }
+
     let Series { mut worst, mut journal, .. } = series;
     if signals.any() {
         worst = worst.worse(Exit::Interrupted);
@@ -188,10 +191,12 @@ impl Series<'_> {
                     label += " · slower timers";
                 }
             }
+
             let seed = self.seed(run.number).to_string();
             let place = folder.root().to_string_lossy();
             Ok(summary::one_line(document, &label, &seed, &place, &Style::stdout()))
         };
+
         // A violation counts even if its line cannot be printed.
         if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
             terminal::failure(&failure);
@@ -226,6 +231,8 @@ impl Series<'_> {
         let seed = self.seed(number);
         let run = self.steer(number);
         let mut request = args.request.clone();
+
+        // A later run gets a new seed. Unless its schedule is written, its plan is resolved again for the steering.
         let plan = if number == 0 || args.replay.is_some() {
             first.clone()
         } else if args.request.schedule.is_some() {
@@ -235,12 +242,14 @@ impl Series<'_> {
             request.arguments.splice(..0, run.settings.clone());
             Plan::resolve_for(&request, seed, first.subject.clone())?
         };
+
         if Terminal::is_verbose() {
             if number > 0 {
                 announce(&plan, &self.screen);
             }
             announce_settings(&plan, &args.request, args.output.quiet);
         }
+
         let original = self.original.as_ref();
         let FinishedRun { result, folder, plan } =
             execute_adapting(args, &request, &plan, original, &self.screen, self.signals)?;
@@ -255,11 +264,13 @@ impl Series<'_> {
         let command = child_command(self.args)?;
         let mut pool = RunPool::new(&args.results, self.signals)?;
         let mut jobs = Jobs::at_most(args.jobs.into());
+
         // The numbers of the runs that have not started yet.
         let mut waiting = 0..args.count.unwrap_or(u64::MAX);
         // The name of the run that has ended the series.
         let mut decisive = None::<String>;
         let mut is_stopping = false;
+
         loop {
             if !is_stopping && (decisive.is_some() || self.signals.any()) {
                 is_stopping = true;
@@ -270,6 +281,7 @@ impl Series<'_> {
                     terminal::announce(quiet, "Stopping", &runs);
                 }
             }
+
             while pool.running() < jobs.limit()
                 && let Some(number) = waiting.next()
             {
@@ -278,9 +290,11 @@ impl Series<'_> {
             if pool.running() == 0 {
                 break;
             }
+
             if !waiting.is_empty() {
                 jobs.adjust(pool.running(), quiet);
             }
+
             let Some((run, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
             // A run that another run has cut short counts only if it found a violation.
             if decisive.is_some() && end.exit == Exit::Interrupted {
@@ -291,6 +305,7 @@ impl Series<'_> {
                 decisive.get_or_insert(end.document.run);
             }
         }
+
         // As without `--jobs`, the run that ended the series is the latest.
         if let Some(name) = decisive.filter(|name| !name.is_empty())
             && let Err(error) = point_latest(&args.results, &name)

@@ -96,6 +96,8 @@ pub(crate) fn advise(mut failure: Failure, system: &str) -> Failure {
     if !failure.message.starts_with("unknown system ") {
         return failure;
     }
+
+    // These names mean a system that has an example or a built-in protocol under another name.
     let lowercase = system.to_lowercase();
     let name = match lowercase.as_str() {
         "valkey" | "keydb" | "dragonfly" => "redis",
@@ -174,6 +176,7 @@ impl Language {
                 return Client::built_in(embedded!("init": "http.toml", "http_stand_in.py"));
             }
         };
+
         let manifest = (self == Self::Rust).then_some(("Cargo.toml", MANIFEST));
         let files = files.iter().copied().chain(manifest).collect();
         Client { template: TEMPLATE, files, line: line.to_owned(), build }
@@ -189,11 +192,14 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         .as_deref()
         .map(|file| compose::outline(file, runner::systems::catalog()))
         .transpose()?;
+
     // A protocol that the user names replaces the client of a system that the harness recognises.
     if !is_program && let Some(outline) = &mut outline {
         outline.built_in = None;
     }
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
+
+    // The files to write, and the page of `harness help` that explains them.
     let (mut files, help_page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
         (Some(name), _) if name == "raft" => (example(name)?.to_vec(), "raft"),
@@ -206,6 +212,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         (None, None) if args.client == Language::Grpc => (client.template.to_vec(), "raft"),
         (None, None) => (client.template.to_vec(), "protocols"),
     };
+
     create_empty(&args.folder)?;
     let system_file = match (&args.from, &outline) {
         (Some(file), Some(outline)) => Some(compose_file(outline, file, &args.folder, is_program)),
@@ -214,6 +221,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     if let Some(text) = &system_file {
         files.insert(0, ("system.toml", text.as_str()));
     }
+
     for (name, text) in &files {
         let path = args.folder.join(name);
         let text = text.replace(PYTHON_CLIENT, &client.line).replace(OWN_NODE, &own_node());
@@ -221,6 +229,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
             Failure::environment(format!("cannot write {}: {error}", path.display()))
         })?;
     }
+
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let build = if needs_client { client.build } else { None };
     let must_adapt_client = outline.is_some() && needs_client && is_program;
@@ -252,6 +261,7 @@ fn print_next_steps(
     } else {
         "To run them"
     };
+
     let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
     let written = names.join(", ");
     let system = names[0];
@@ -281,14 +291,17 @@ fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) 
     } else {
         format!("[{}]", list(&outline.nodes))
     };
+
     let mut kinds = String::new();
     for (name, services) in &outline.kinds {
         kinds += &format!("kind.{name}.services = [{}]\n", list(services));
     }
+
     let ports = match outline.port {
         Some(port) => format!("{{ client = {port} }}"),
         None => "{ client = 7001 }  # a guess".to_owned(),
     };
+
     let needs_client = outline.built_in.is_none();
     let mut text = String::new();
     for line in template_lines(needs_client, is_program) {
@@ -380,9 +393,11 @@ mod tests {
                 port: Some(7),
                 built_in,
             };
+
             let text = compose_file(&found, file.to_str().unwrap(), &new, true);
             let keys: serde_json::Value = toml::from_str(&text).unwrap();
             assert_eq!([&keys["compose"], &keys["nodes"][0]], ["../a \"b\".yaml", "db"]);
+            // A built-in system needs neither a client nor a port.
             assert_eq!(
                 [keys["client"].is_array(), keys["ports"]["client"] == 7],
                 [built_in.is_none(); 2]

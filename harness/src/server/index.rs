@@ -24,12 +24,14 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
         let path = path.strip_prefix(results).unwrap_or(path).to_string_lossy();
         utf8_percent_encode(&path, ESCAPED).to_string()
     };
+
     let shrunk = shrunk_runs(runs, nights);
     let has_tables_above_runs = !nights.is_empty() || !shrunk.is_empty();
     let title = format!("Runs in {}", name.display());
     let night_rows = html! { @for night in nights.iter().rev() { (night_row(night, &link)) } };
     let shrunk_rows = html! { @for run in shrunk.iter().rev() { (shrunk_row(run, &link)) } };
     let run_rows = html! { @for run in runs.iter().rev() { (run_row(run, &link)) } };
+
     let body = html! {
         main {
             section id="runs" {

@@ -76,6 +76,7 @@ async fn respond(
     let host_name = host.and_then(|host| host.split(':').next());
     // Guard against DNS rebinding: a web site could point its own name at 127.0.0.1 to read the runs.
     let is_local = matches!(host_name, Some("127.0.0.1" | "localhost"));
+
     let reply = if !is_local {
         Reply::refusal(StatusCode::FORBIDDEN, "Use the address 127.0.0.1 or localhost.")
     } else if ![Method::GET, Method::HEAD].contains(request.method()) {
@@ -87,6 +88,7 @@ async fn respond(
             Reply::refusal(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
         })
     };
+
     tracing::debug!("{} {}: {}", request.method(), request.uri(), reply.status);
     Response::builder()
         .status(reply.status)

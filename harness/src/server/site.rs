@@ -43,9 +43,11 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
         Err(error) => return Reply::refusal(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
     };
     let nights = nights(&results);
+
     if path == "/" {
         return Reply::html(index::page(given, &results, &runs, &nights));
     }
+
     let has_slash = path.ends_with('/');
     let path = results.join(percent_decode_str(path).decode_utf8_lossy().trim_start_matches('/'));
     if path == results.join(series::PAGE)
@@ -54,6 +56,7 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
     {
         return Reply::html(page);
     }
+
     // Without a slash at its end, the page of a folder would have broken links.
     if has_slash || !path.is_dir() {
         if let Some(reply) = of_run(&runs, &path) {

@@ -155,10 +155,12 @@ fn fixed_flags(plan: &Plan) -> RunCommand {
     let differs_from_default =
         (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
     let pins_timing = default_may_vary || differs_from_default;
+
     let programs = plan.anchored_programs();
     let shown = |path: PathBuf| path.display().to_string();
     let workload = programs.workload.map_or(plan.workload.clone(), shown);
     let snapshot_every = if plan.varies_snapshots { None } else { plan.snapshot_every };
+
     let flags = [
         ("system", Some(selection.name)),
         ("bin", selection.program.map(shown)),
@@ -180,6 +182,7 @@ fn fixed_flags(plan: &Plan) -> RunCommand {
         ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
         ("slow-node", plan.slow_node.map(|node| node.to_string())),
     ];
+
     let flags = flags.into_iter().filter(|(_, value)| value.is_some());
     let flags = flags.map(|(flag, value)| (flag.to_owned(), value)).collect();
     RunCommand { flags, arguments: selection.arguments }.with_switch("fail-fast", true)

@@ -154,6 +154,7 @@ fn replayed_entry(
     let planned = planned_entry(plan, receipt);
     let earlier_faults = &receipts[..position];
     let target = replayed_target(plan, receipt, observations);
+
     // The rounds that a run has chosen itself name their nodes, and have no `same_as`.
     let is_nested =
         plan.pacing.explores && earlier_faults.iter().any(|earlier| encloses(earlier, receipt));
@@ -167,9 +168,11 @@ fn replayed_entry(
     } else {
         None
     };
+
     // In the replay, an earlier fault may have to wait longer for its moment than it did.
     let waits = predecessors().filter_map(longest_wait);
     let trigger = replayed_trigger(plan, receipts, receipt, waits.sum());
+
     Entry {
         id: receipt.id,
         fault: receipt.fault.clone(),
@@ -407,6 +410,7 @@ mod tests {
 
     #[test]
     fn the_episodes_of_suspects_are_tried_first_then_the_last_and_all_faults_last() {
+        // Five faults form episodes that begin at 0, 2 and 3. In the second line, faults 1 and 2 are suspects.
         assert_eq!(super::ranges(&[0, 2, 3], &[], 5), [3..5, 2..5, 0..5]);
         assert_eq!(super::ranges(&[0, 2, 3], &[1, 2], 5), [0..2, 1..2, 2..3, 3..5, 2..5, 0..5]);
         assert!(super::ranges(&[], &[], 0).is_empty());

@@ -180,6 +180,7 @@ impl<'a> RealTrials<'a> {
         // The starts of the runs that have not ended, and the latest start of a failed run of each trial.
         let mut unfinished = Vec::new();
         let mut last_failed = vec![None; trials.len()];
+
         while !is_over(trials) && !self.time_left(goal).is_zero() {
             while pool.running() < self.jobs.limit()
                 && let Some(position) = next_trial(trials, &running)
@@ -195,6 +196,7 @@ impl<'a> RealTrials<'a> {
                     self.start_run(&mut pool, trial, position, last_start[position]);
                 }
             }
+
             self.jobs.adjust(pool.running(), self.args.output.quiet);
             let ended = pool.wait_within(self.time_left(goal).min(Throttle::INTERVAL));
             let has_hope = |(at, trial): (usize, &Trial)| {
@@ -209,6 +211,7 @@ impl<'a> RealTrials<'a> {
                 }
                 self.show(&trials[run.trial]);
             } else if !contenders(trials).iter().enumerate().any(has_hope) {
+                // Every remaining run is overdue. Replacing the pool kills them, and they count as misses.
                 pool = RunPool::new(&self.folder, &self.signals)?;
                 for position in 0..contenders(trials).len() {
                     if running[position] > 0 {
@@ -219,6 +222,8 @@ impl<'a> RealTrials<'a> {
                 running.fill(0);
             }
         }
+
+        // A run that began before a failed one and never ended was overtaken, which the log must know.
         for (position, began) in unfinished {
             if last_failed[position] > Some(began) {
                 let setup = self.setup(&trials[position], position);
@@ -296,10 +301,12 @@ impl<'a> RealTrials<'a> {
         let sought = SoughtFailure::new(expected, self.beside.clone());
         let outcome = sought.outcome(&Reach::of(&document), None);
         let seen = self.wanted.among(&found).filter(|_| outcome == TrialOutcome::Failed);
+
         let setup = self.setup(trial, run.trial);
         self.log.keep(self.run, self.wanted, &setup, (&folder, &found), outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
+
         if let Some(seen) = seen {
             trial.hits += 1;
             if !trial.has_faults() && !self.has_failed_without_faults {
@@ -309,9 +316,11 @@ impl<'a> RealTrials<'a> {
             if !trial.candidate.scripts.is_empty() {
                 trial.difference = requests::difference(&folder, seen);
             }
+
             let (mut receipts, _) = judging::read_cluster_events(&folder);
             receipts.retain(|receipt| seen.time.is_none_or(|sign| receipt.injected <= sign));
             trial.most_faults = trial.most_faults.max(receipts.len());
+
             // The time of a sign includes the start of the cluster, so both values are upper bounds.
             let work = Duration::from_secs_f64(document.seconds.work);
             let delay = seen.time.map_or(work, |time| work.min(Duration::from_nanos(time.0)));

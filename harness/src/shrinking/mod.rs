@@ -58,14 +58,17 @@ pub(crate) fn shrink(
     {
         announce(args.output.quiet, "Warning", warning);
     }
+
     if wanted.is_of_crash_state() {
         return crash_state::measure(folder, wanted, args);
     }
+
     let jobs = Jobs::for_repeats(args.jobs, plan);
     let mut trials =
         RealTrials::new(folder, wanted, run.allowed_time(), jobs, TrialLog::new(plan), args)?;
     let search = || search::shrink(&starts(&run), &mut trials);
     let shrunk = plan.system().own_classes().sync_scope(search)?;
+
     let ending = trials.ending();
     let Some(shrunk) = shrunk else { return Err(not_repeated(ending, args)) };
     publish::publish(&shrunk, &run, ending, args.output.json)
@@ -120,10 +123,14 @@ fn ranked_starts(
     if !calm.scripts.is_empty() && (calm.nodes > 1 || wanted.halts_faults()) {
         ranked.push(calm.clone());
     }
+
+    // The likeliest coarse schedules and the first outage come before the run without faults.
     ranked.extend(coarse.by_ref().take(LIKELIEST_STARTS / 2));
     ranked.extend(outages.next());
     ranked.push(calm.clone());
     ranked.extend(coarse.chain(outages).chain(calm.stretch(plan)));
+
+    // The exact schedules come last, and each start is tried only once.
     let mut starts = Vec::new();
     for mut start in ranked.into_iter().chain(exact.iter().cloned()) {
         episodes::fit_claims(&mut start.faults, plan);

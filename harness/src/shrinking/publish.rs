@@ -119,8 +119,10 @@ pub(super) fn publish(
     let shown = path.strip_prefix(here).unwrap_or(path);
     let command = candidate.command(shown).to_string();
     let result = result(offered, shown, ending)?;
+
     let schedule = candidate.schedule_text();
     write_unmasked(path, &format!("# {result}:\n# {command}\n{schedule}"))?;
+
     let example = shrunk.confirmation.example.as_ref().unwrap_or(&run.document);
     let steps = steps_to(example, candidate, run);
     let mut list = String::new();
@@ -132,6 +134,7 @@ pub(super) fn publish(
     list.extend(without_faults(shrunk).map(|text| format!("\n{text}.\n")));
     let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&path.with_extension("md"), &page)?;
+
     let cause = record_cause(shrunk, run)?;
     let text = if is_json {
         let document = serde_json::json!({
@@ -146,6 +149,7 @@ pub(super) fn publish(
         terminal_text(shrunk, cause, &steps, &result, &shown.with_extension("md"), &command)
             + &hint(shrunk, ending)
     };
+
     let exit = if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown };
     Ok(terminal::print(&text, ending.exit(exit)))
 }
@@ -202,6 +206,7 @@ fn terminal_text(
         lines.push(style.labelled(&format!("{number}."), &printable(step)));
     }
     lines.push(commands_text(&shrunk.confirmation.candidate));
+
     let label = if shrunk.is_complete() { "Shrunk" } else { "Unfinished" };
     lines.push(style.labelled(label, result));
     lines.extend(cause.map(|cause| style.labelled("Cause", &printable(&cause.to_string()))));
@@ -210,6 +215,7 @@ fn terminal_text(
     for setting in &shrunk.settings {
         lines.push(style.labelled("Setting", &printable(&setting.describe_need())));
     }
+
     lines.push(style.labelled("Steps", &style.path(&steps_file.to_string_lossy())));
     lines.push(style.command("Repeat", command));
     lines.join("\n") + "\n"

@@ -79,8 +79,10 @@ pub(super) fn replaying(
             objects.entry(key.as_str()).or_default().push((operation, step));
         }
     }
+
     let mut objects = Vec::from_iter(objects.into_values());
     objects.sort_by_key(|requests| Reverse(requests.last().map(|(request, _)| request.index)));
+
     let workload = workloads::by_name(api::NAME);
     let mut replay = Candidate { scripts: Vec::new(), commands: Vec::new(), ..candidate.clone() };
     for object in objects {

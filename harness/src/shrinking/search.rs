@@ -200,9 +200,11 @@ impl Search<'_> {
         let mut best = start.candidate.clone();
         let mut accepted = vec![start];
         let mut tried = BTreeSet::new();
+
         loop {
             let delay = recent_delay(&accepted);
             let is_rare = delay > LONG_RUN && !accepted[accepted.len() - 1].fails_at_once();
+
             let mut variants = Vec::new();
             if !is_rare || best.faults.len() > FEW_FAULTS {
                 variants.extend(best.fewer_faults());
@@ -214,16 +216,19 @@ impl Search<'_> {
             if !self.has_halted && !is_rare {
                 variants.extend(best.plainer());
             }
+
             variants.retain(|variant| !tried.contains(&variant.change));
             let time = longest.min(delay.mul_f64(TRIAL_MARGIN));
             for variant in &mut variants {
                 variant.candidate = variant.candidate.lasting(time);
             }
+
             let trials = self.race(Goal::Search, variants)?;
             let decided = trials.iter().filter(|trial| trial.missing_runs() == 0);
             // A variant that has failed too, but is a smaller step than the winner, may be combined with the winner.
             let rejected = decided.filter(|trial| !trial.is_accepted());
             tried.extend(rejected.map(|trial| trial.change.clone()));
+
             let Some(winner) = winner(trials) else { return Ok(accepted) };
             tried.insert(winner.change.clone());
             best = winner.candidate.clone();
@@ -294,6 +299,7 @@ impl Search<'_> {
                 without_faults,
             });
         }
+
         let candidate = &confirmation.candidate;
         let time = candidate.time.min(confirmation.slowest.mul_f64(TRIAL_MARGIN));
         let baseline = candidate.lasting(time);
@@ -302,21 +308,25 @@ impl Search<'_> {
         for entry in candidate.faults.iter().filter(|entry| entry.load_change().is_some()) {
             classes.remove(&entry.fault);
         }
+
         let variants = classes.iter().map(|class| baseline.without_class(class));
         let controls = self.race(Goal::Control, variants)?;
         let mut needs = Vec::new();
         for (class, control) in classes.into_iter().zip(&controls) {
+            // A class is needed only if the runs without it passed, and no schedule without it has failed.
             let is_in_every_hit = self.sufficient.iter().all(|classes| classes.contains(&class));
             if control.passes >= CONTROL_RUNS && is_in_every_hit {
                 needs.push(class);
             }
         }
+
         if let Some(smaller) = winner(controls) {
             let smaller = self.confirm(&[smaller])?;
             if smaller.trial.is_reliable() {
                 return self.measure_needs(smaller);
             }
         }
+
         let settings = self.measure_settings(&baseline)?;
         Ok(Shrunk { confirmation, shortened, needs, settings, without_faults: self.without_faults })
     }

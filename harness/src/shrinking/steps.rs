@@ -46,11 +46,13 @@ pub(super) fn steps(
         if plan.shards.is_some() {
             cluster_step += " Below, the leader and the followers are those of a busy shard.";
         }
+
         steps.extend([cluster_step, clients_step]);
         steps.push(match plan.has_only_programs() {
             true => "Leave the nodes time to recover.".to_owned(),
             false => "Wait until clients get answers and all nodes have caught up.".to_owned(),
         });
+
         let kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.clone()));
         for entry in &candidate.faults {
             let kind = faults::NodeKind::of(entry, &kinds);
@@ -61,6 +63,7 @@ pub(super) fn steps(
             "When all faults have ended, repeat from step {WAIT_STEP}, for up to {time}."
         ));
     }
+
     steps.push(expectation(plan, example, failure));
     steps
 }
@@ -118,21 +121,25 @@ fn settings(candidate: &Candidate, plan: &Plan) -> Vec<String> {
     if !plan.arguments.is_empty() {
         settings.push(format!("the arguments {}", plan.without_secrets().arguments.join(" ")));
     }
+
     settings.extend(plan.shards.map(|shards| count(shards.into(), "shard")));
     settings.extend(plan.relays.map(|relays| count(relays.into(), "relay")));
     settings.extend(flag("bug", "the seeded bug {}"));
     settings.extend(flag("isolation", "isolation level {}"));
+
     if plan.system().profile().nodes.takes_settings {
         let heartbeat = text(plan.heartbeat);
         let election = text(plan.election);
         settings.push(format!("a heartbeat of {heartbeat}, an election timeout of {election}"));
     }
+
     settings.extend(flag("snapshot-every", "a snapshot every {} entries"));
     if plan.snapshot_every.is_some() && plan.varies_snapshots {
         let varied = "a snapshot interval that each start of a node draws anew, between a few and \
                       a thousand entries, and almost no log kept behind a snapshot";
         settings.push(varied.to_owned());
     }
+
     settings.extend(flag("lease-drift", "lease reads for a clock drift of {} ppm"));
     settings.extend(flag("pre-vote", "no pre-vote"));
     settings.extend(flag("slow-node", "{} slowed down"));
@@ -199,11 +206,13 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     let action = action.replace("LINKS", links(entry));
     let action =
         action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));
+
     let heal = entry.heal.map_or("", |heal| match heal {
         Heal::Deliver => ", then deliver it",
         Heal::Cut => ", then reset those connections",
         Heal::Mixed => ", then deliver it on some connections and reset the others",
     });
+
     let class_options = entry.class_options();
     let options = class_options
         .as_object()
@@ -212,6 +221,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
         .filter_map(|(name, value)| option(name, value));
     let kind = entry.kind().map(|kind| format!("choose among the nodes of the kind {kind}"));
     let options = kind.into_iter().chain(options).chain(entry.load_change().map(load));
+
     format!(
         "{when}, {action}{heal}{}.",
         options.map(|option| format!("; {option}")).collect::<String>()
@@ -227,6 +237,7 @@ fn load(load: faults::LoadChange) -> String {
         faults::LoadMix::OneKey => "operations on one key",
         _ => "their operations",
     };
+
     let mut parts = vec![format!(
         "meanwhile, let the clients send {operations} at {} × the rate",
         load.speedup
@@ -238,6 +249,7 @@ fn load(load: faults::LoadChange) -> String {
             "weighted read × {read}, write × {write}, cas × {cas}, delete × {delete}"
         ));
     }
+
     parts.extend(load.rest_ms.map(|time| format!("idling and working for {time} ms in turn")));
     let value_bytes = load.value_bytes.filter(|bytes| *bytes > 0);
     parts.extend(value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));

@@ -123,11 +123,13 @@ fn config(args: Args) -> Result<Config, Failure> {
             return Err(Failure::usage(format!("node {node} is given twice in `--dial`")));
         }
     }
+
     if let Some(fd) = args.ready_fd
         && std::fs::symlink_metadata(format!("/proc/self/fd/{fd}")).is_err()
     {
         return Err(Failure::usage(format!("descriptor {fd} in `--ready-fd` is not open")));
     }
+
     config.join = args.join;
     config.cluster = args.cluster.unwrap_or(config.cluster);
     config.listen_peer = args.listen_peer;
@@ -191,10 +193,13 @@ mod tests {
                 ..NodeSettings::default()
             },
         });
+
         let words = std::iter::once("harness".to_owned()).chain(command.args);
         let Command::Node(mut args) = Command::try_parse_from(words).expect("its own flags");
+        // The descriptor is not open in this process, so `config` would refuse it.
         assert!(args.ready_fd.take().is_some());
         let config = config(args).expect("sensible");
+
         assert_eq!((config.id, config.peers.len(), config.join), (2, 1, false));
         assert_eq!(config.dial.keys().next(), Some(&1001), "the peer in its second life");
         assert_eq!((config.segment_size, config.snapshot_entries), (4 << 20, 200));

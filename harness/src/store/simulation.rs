@@ -201,6 +201,7 @@ impl Totals {
         let promises = self.promises_check();
         let coverage = self.coverage();
         let Totals { document, event_counts, faults, marks, .. } = self;
+
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
         if self.has_shards {
             document.checks = vec![promises, coverage];
@@ -213,8 +214,10 @@ impl Totals {
         } else {
             document.checks = vec![linearizable, promises, coverage];
         }
+
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
+
         document.coverage.leader_changes = event_counts
             .get(LEADER_CHANGES)
             .or(event_counts.get("elections"))
@@ -226,6 +229,7 @@ impl Totals {
         if let Some(bug) = &simulation.bug {
             document.coverage.marks.insert(bug.clone(), marks);
         }
+
         document.seconds = Seconds { run: self.simulated.as_secs_f64(), ..Seconds::default() };
         (document, self.smallest)
     }
@@ -270,6 +274,7 @@ impl Totals {
             .copied()
             .filter(|name| self.event_counts.get(name).copied().unwrap_or(0) == 0)
             .collect();
+
         let mut check = if missing.is_empty() {
             let occurred = self.event_counts.iter().filter(|(_, count)| **count > 0);
             let counts = Vec::from_iter(
@@ -283,6 +288,7 @@ impl Totals {
             check.set_reason(self.failed().then_some(Reason::EndedEarly));
             check
         };
+
         for (name, count) in &self.event_counts {
             check = check.fact(&name.replace(' ', "_"), *count);
         }
@@ -313,6 +319,7 @@ mod tests {
     fn a_history_that_was_not_decided_makes_it_unknown() {
         let document = document_of(Totals::default());
         assert_eq!((document.verdict, Exit::from(document.verdict)), (Verdict::Valid, Exit::Valid));
+
         let sum = Totals::default();
         sum.options.cancelled.store(true, Ordering::Relaxed);
         let document = document_of(sum);

@@ -137,9 +137,11 @@ impl RustClient {
             tokio::time::sleep(PAUSE).await;
             return Err(ClientError::definite("not-connected", why));
         };
+
         let (reply, answer) = oneshot::channel();
         // If the thread has ended, the job is dropped, which closes `answer`.
         let _ = connection.jobs.send((op.clone(), reply));
+
         let limit = deadline.min(self.settings.attempt);
         let error = match tokio::time::timeout(limit, answer).await {
             Err(_elapsed) => unknown("timeout", format!("no answer within {limit:?}")),
@@ -162,6 +164,7 @@ impl RustClient {
                 }
             },
         };
+
         self.notes.log_output(format!("{} at {node}: {error}\n", op.f).as_bytes());
         self.moves += 1;
         tokio::time::sleep(PAUSE).await;

@@ -83,10 +83,12 @@ fn the_way_to_start_a_server_does_not_change_how_its_end_is_judged() {
     if let Err(why) = faults::netns::probe() {
         return say(&format!("skipped: {why}"));
     }
+
     let build = Place::new();
     let server = build.directory.path().join("server");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/endings/server.c");
     assert!(Command::new("cc").args([source, "-o"]).arg(&server).status().unwrap().success());
+
     let has_disks = has_disks();
     let starts: &[&str] = if keeps_exit_statuses() { &[LIST, SHELL, PIPE] } else { &[LIST] };
     side_by_side(0..ENDINGS.len(), |column| {

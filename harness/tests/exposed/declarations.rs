@@ -76,6 +76,7 @@ impl Declarations {
             let item = item.predecessor().unwrap_or(item);
             let name = item.name();
             let path = format!("{module}::{name}");
+
             match item.tokens[0].text {
                 "use" => {
                     for (name, import) in imports(&item.tokens[1..], &[]) {
@@ -105,6 +106,7 @@ impl Declarations {
                 _ if item.is_public => {}
                 _ => continue,
             }
+
             declared.push(item.declaration(file));
         }
         self.scopes.entry(module.into()).or_default().extend(declared);

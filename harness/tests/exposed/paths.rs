@@ -120,6 +120,8 @@ impl<'a> Resolver<'a> {
                 }),
             }
         }
+
+        // A glob adds a name unless the scope has its own of that sort. Functions have their own namespace.
         for glob in members.iter().filter(|member| member.name == "*") {
             for imported in self.follow(scope, glob, &glob.import, name) {
                 let is_shadowed =

@@ -49,6 +49,7 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     ] {
         let left = place.valid(&format!("run --quiet --json {words}"));
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
+
         let receipts = receipts(&place);
         assert_eq!(receipts.len(), 3, "{receipts:?}");
         for receipt in &receipts {
@@ -56,10 +57,12 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
             let class = &document["coverage"]["faults"][receipt["fault"].as_str().unwrap()];
             assert_eq!(class["effective"], 1, "{class}");
         }
+
         let snapshot = &receipts[1];
         assert_eq!(snapshot["fault"], "snapshot");
         assert!(snapshot["event_seen"].as_u64() >= receipts[0]["injected"].as_u64(), "{snapshot}");
         assert!(document["coverage"]["log_truncations"].is_u64(), "{document}");
+
         told.push(
             receipts
                 .iter()

@@ -13,11 +13,13 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
         let answer: Value = serde_json::from_str(&place.harness(words).stdout).unwrap();
         answer["revision"].as_u64().unwrap()
     };
+
     place.harness(&format!("{client} put a 1"));
     let archive = Background::start(&place, &format!("{client} backup archive --follow --json"));
     assert!(comes_true(|| place.directory.path().join("archive").exists()));
     let wanted = revision(&format!("{client} put a 2 --json"));
     let seen = revision(&format!("{client} put a 3 --json"));
+
     archive.signal(Signal::SIGINT);
     let summary: Value = serde_json::from_str(&archive.line()).unwrap();
     assert_eq!((&summary["last_revision"], &summary["is_closed"]), (&json!(seen), &json!(true)));
@@ -41,6 +43,8 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
         let is_said = left.stdout.contains(expected) || left.stderr.contains(expected);
         assert!(left.code == code && is_said, "{words}: {left:?}");
     }
+
+    // The restored cluster has the value at the wanted revision.
     drop(old);
     let (_new, client) = single_node(&place, "--data new/node-1");
     assert_eq!(place.harness(&format!("{client} get a")).stdout, "2\n");

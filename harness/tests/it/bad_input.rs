@@ -108,11 +108,13 @@ fn the_former_name_of_timeout_still_works() {
     let place = Place::new();
     // The range is checked after parsing, so the value has reached the request.
     refused(&place.harness("run --attempt 0s"), 254, "`--timeout 0s` is out of range", "");
+
     for key in ["attempt", "timeout"] {
         place.file("plan.toml", format!("[[runs]]\n{key} = '0s'"));
         let left = place.harness("nightly plan.toml");
         assert!(left.stderr.contains("`--timeout 0s` is out of range"), "{left:?}");
     }
+
     assert!(place.harness("run --help").stdout.contains("--attempt"));
     assert!(!place.harness("run -h").stdout.contains("--attempt"));
 }
@@ -123,6 +125,7 @@ fn a_results_folder_that_cannot_be_written() {
     place.file("occupied", "a file");
     let left = place.harness("run --quiet --time 1s --results occupied");
     refused(&left, 255, "cannot create occupied", "--results DIR");
+
     for (words, lines) in [("--count 2", 2), ("", 1)] {
         let words = format!("run --quiet --json {words} --time 1s --results occupied");
         let left = place.harness(&words);
@@ -131,6 +134,7 @@ fn a_results_folder_that_cannot_be_written() {
         let documents: Vec<serde_json::Value> = documents.into_iter().map(Result::unwrap).collect();
         assert_eq!(documents.len(), lines, "{left:?}");
         assert!(documents.iter().all(|document| document["verdict"] == "error"), "{left:?}");
+        // A series prints one line for each run, and a single run a document of several lines.
         assert_eq!(left.stdout.lines().count() == lines, lines == 2, "a line each: {left:?}");
     }
 }
@@ -149,6 +153,7 @@ fn histories() {
     place.file("foreign", format!("{}{invoke}\n", header.replace("kv", "tree")));
     place.file("alien", format!("{header}{}\n", invoke.replace("read", "enqueue")));
     place.file("folder/other", "");
+
     for (name, says) in [
         ("missing", "cannot read missing"),
         ("empty", "empty is not a history: "),

@@ -15,6 +15,8 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
     };
     let history = parse(history);
     let certificate = parse(certificate);
+
+    // Pair the invocations with their answers. `due` are the operations that the certificate must order.
     let mut open = BTreeMap::new();
     let mut calls = BTreeMap::new();
     let mut due = BTreeSet::new();
@@ -33,6 +35,8 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
             false => {}
         }
     }
+
+    // Each line orders the operations on one key. The order must respect real time and explain every answer.
     for line in &certificate[1..] {
         let mut state = history[0]["initial"].clone();
         let mut now = 0;
@@ -48,9 +52,11 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
                 "cas" => answer.is_none_or(|a| (a["type"] == "ok") == (state == input[0])),
                 _ => true,
             };
+
             if call["key"] != line["key"] || end < now || !fits {
                 return Err(format!("operation {index} does not fit"));
             }
+
             match call["f"].as_str().unwrap() {
                 "write" => state = input.clone(),
                 "delete" => state = Value::Null,
@@ -70,6 +76,7 @@ fn drawn(seed: u64, operations: usize) -> String {
     let mut store: BTreeMap<u64, Value> = BTreeMap::new();
     let mut processes: Vec<u64> = (0..5).collect();
     let mut free = vec![0_u64; processes.len()];
+
     // Space the linearization points far enough apart for other operations to complete in between.
     let mut events = Vec::new();
     for number in 1..=operations as u64 {
@@ -78,6 +85,7 @@ fn drawn(seed: u64, operations: usize) -> String {
         if ready.is_empty() {
             continue;
         }
+
         let client = ready[below(ready.len() as u64) as usize];
         let from = free[client].max(effect.saturating_sub(1 + below(40))) + 1;
         let to = effect + 1 + below(40);
@@ -90,6 +98,8 @@ fn drawn(seed: u64, operations: usize) -> String {
             6 => ("cas", json!([value, below(4)])),
             _ => ("delete", Value::Null),
         };
+
+        // Apply the operation, unless it is a losing compare-and-set or its fate is not to happen.
         let wins = f != "cas" || state == input[0];
         let fate = below(10);
         if wins && fate != 0 {
@@ -100,6 +110,7 @@ fn drawn(seed: u64, operations: usize) -> String {
                 _ => {}
             }
         }
+
         let who = json!({"process": processes[client], "f": f, "key": format!("k{key}")});
         let with = |more: Value| {
             let mut event = who.clone();
@@ -108,6 +119,7 @@ fn drawn(seed: u64, operations: usize) -> String {
         };
         let answer = if f == "read" { state } else { input.clone() };
         events.push((from, with(json!({"type": "invoke", "value": input}))));
+
         let end = match fate {
             // Case 0: the operation did not happen, and the client may or may not know. Case 1: it happened, and the
             // client does not know.
@@ -122,6 +134,7 @@ fn drawn(seed: u64, operations: usize) -> String {
         events.push((to, with(end)));
         free[client] = to;
     }
+
     events.sort_by_key(|(time, _)| *time);
     let mut text = "{\"history\":1,\"workload\":\"kv\",\"initial\":null}\n".to_owned();
     for (index, (time, mut event)) in events.into_iter().enumerate() {
@@ -161,6 +174,7 @@ fn the_replayer_refuses_what_is_not_a_certificate() {
     assert_eq!(place.harness("check h.jsonl --certificate c.jsonl").code, 0);
     let good = place.read("c.jsonl");
     assert_eq!(replay(&text, &good), Ok(()));
+
     for (from, to, what) in [
         ("[0,2,4]", "[2,0,4]", "swapped, against the order of time"),
         ("[0,2,4]", "[0,4,2]", "swapped, so that an answer is wrong"),
@@ -172,6 +186,7 @@ fn the_replayer_refuses_what_is_not_a_certificate() {
         assert!(good.contains(from), "{good}");
         assert!(replay(&text, &good.replace(from, to)).is_err(), "{what}");
     }
+
     let three = read_after_two_writes("3");
     let seven = read_after_two_writes("7");
     assert!(replay(&three, &good).is_err() && replay(&seven, &good).is_ok());
@@ -187,8 +202,10 @@ fn a_history_that_is_not_valid_leaves_no_certificate_behind() {
     assert_eq!(left.code, 1, "{left:?}");
     assert!(left.stdout.contains("warning: c.jsonl was not written: only a valid"), "{left:?}");
     assert!(!there());
+
     assert_eq!(place.harness("check good.jsonl --certificate c.jsonl").code, 0);
     assert!(there());
+
     assert_eq!(place.harness("check bad.jsonl --certificate c.jsonl").code, 1);
     assert!(!there(), "it would look like one of the history that was judged last");
 }

@@ -87,6 +87,7 @@ fn a_history_without_an_observation_does_not_pass() {
     let left = place.harness("check writes.edn");
     assert_eq!(left.code, 2, "{left:?}");
     assert!(left.stdout.contains("only write succeeded"), "{}", left.stdout);
+
     place.file(
         "errors.edn",
         "{:process 0, :type :invoke, :f :write, :value 1}\n\
@@ -129,6 +130,8 @@ fn a_valid_history_is_told_which_answer_it_lacks() {
         (0, "cas", "[3,4]", "ok", "[3,4]", 2, 3),
         (0, "cas", "[3,5]", "fail", "[3,5]", 4, 5),
     ];
+
+    // Only the third operation is a refused compare-and-set.
     for (count, unseen) in [(2, r#"["cas-refused"]"#), (3, "null")] {
         place.file("h.jsonl", history(&operations[..count]));
         let left = place.harness("check h.jsonl");
@@ -195,6 +198,7 @@ fn nobody_is_accused_on_an_assumption() {
              {{:process {process}, :type :ok, :f :{f}, :value {answer}}}\n"
         )
     };
+
     let register = [operation(0, "read", "nil", "4"), operation(1, "cas", "[4 6]", "[4 6]")];
     place.file("register.edn", register.concat());
     let left = place.harness("check register.edn");
@@ -207,14 +211,17 @@ fn nobody_is_accused_on_an_assumption() {
     ] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
     }
+
     assert_eq!(place.harness("check register.edn --initial 4").code, 0);
     assert_eq!(place.harness("check register.edn --initial null").code, 1);
+
     let set = [
         operation(0, "add", "1", "1"),
         operation(1, "read", "nil", "[]"),
         operation(1, "read", "nil", "[1]"),
     ];
     place.file("set.edn", set.concat());
+    // The first read misses the add, which only the linearizable set forbids.
     for (flags, code) in [("", 2), (" --workload g-set", 0), (" --workload set", 1)] {
         let left = place.harness(&format!("check set.edn{flags}"));
         assert_eq!(left.code, code, "{flags}: {left:?}");

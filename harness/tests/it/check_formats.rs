@@ -71,13 +71,17 @@ fn every_form_is_known_by_its_content_and_by_its_name() {
             place.file("history", &text);
             let left = place.harness("check history");
             assert_eq!(left.code, code, "{format}: {left:?}");
+
             let named = place.harness(&format!("check history --format {format}"));
             let stdout = named.stdout.replace(&format!(" --format={format}"), "");
             assert_eq!((named.code, stdout), (code, left.stdout), "{format}");
+
             place.file("history", gzip(&text));
             assert_eq!(place.harness("check history").code, code, "{format} compressed");
+
             let piped = place.harness_reading("check -", text.as_bytes());
             assert_eq!(piped.code, code, "{format} from standard input: {piped:?}");
+
             let marked = [b"\xef\xbb\xbf", text.as_bytes()].concat();
             let marked = place.harness_reading("check -", &marked);
             assert_eq!(marked.code, code, "{format} after a byte order mark: {marked:?}");
@@ -129,6 +133,8 @@ fn the_folder_of_a_jepsen_run_is_judged_by_its_history() {
     let left = place.harness("check run");
     refused(&left, "run is not a run folder and holds no history");
     assert!(left.stderr.contains("a folder of Jepsen one of history.edn, "), "{left:?}");
+
+    // Each further file takes precedence over those before it. The read of 7 is valid, and that of 3 is stale.
     place.file("run/jepsen.log", form("log", "7"));
     assert_eq!(place.harness("check run").code, 0);
     place.file("run/history.txt", form("txt", "3"));
@@ -211,6 +217,7 @@ fn what_the_caller_says_is_believed() {
              {{:process 0, :type :ok, :f :{f}, :value {value}}}\n"
         )
     };
+
     place.file("h.edn", read("read", "0"));
     refused(&place.harness("check h.edn"), "cannot determine the workload");
     assert_eq!(place.harness("check h.edn --workload register").code, 2, "it may have been 0");
@@ -229,10 +236,13 @@ fn a_notation_neither_accuses_nor_hides() {
     let read = |answer: &str| format!("0\t:invoke\t:read\tnil\n0\t:ok\t:read\t{answer}\n");
     let refusal = "0\t:invoke\t:cas\t[3 4]\n0\t:fail\t:cas\t[3 4]\t:Mismatch\n".to_owned();
     for (rest, flags, code, says) in [
+        // If every answer has an odd shape, the notation may be at fault.
         (read("{:v 3}"), "", 2, "`--workload register` if the system really gave these answers"),
         (read("{:v 3}"), "--workload register", 1, "INVALID"),
+        // One plain answer shows that the notation is understood.
         (read("{:v 3}") + &read("3"), "", 1, "INVALID"),
         (read("{:v 3}") + &read("nil"), "", 1, "read → null"),
+        // `Mismatch` may or may not mean that the comparison failed.
         (read("3") + &refusal, "", 2, "spell the error `mismatch`"),
         (read("3") + &refusal, "--cas-fail-observes", 1, "INVALID"),
     ] {
@@ -269,6 +279,7 @@ fn what_is_no_history_is_refused() {
         [gzip(read_after_two_writes("7")), b"something that follows".to_vec()].concat(),
     );
     place.file("folder/readme", "");
+
     for (name, says) in [
         ("empty", "empty is not a history: the history is empty"),
         ("empty.gz", "empty.gz is not a history: the history is empty"),
@@ -316,6 +327,7 @@ fn hard() -> String {
             events.push((time, event));
         }
     }
+
     let shown: Vec<u64> = (0..30).map(|process| process / 2).collect();
     let reversed: Vec<u64> = shown.iter().copied().rev().collect();
     for (time, kind, x, y) in
@@ -324,6 +336,7 @@ fn hard() -> String {
         let value = json!([["r", "x", x], ["r", "y", y]]);
         events.push((time, json!({"process": 30, "type": kind, "f": "txn", "value": value})));
     }
+
     events.sort_by_key(|(time, _)| *time);
     let mut text = "{\"history\":1,\"workload\":\"append\"}\n".to_owned();
     for (index, (time, mut event)) in events.into_iter().enumerate() {
@@ -340,6 +353,7 @@ fn a_budget_that_ends_says_which_and_how_far_it_came() {
     place.file("h.jsonl", hard());
     let left = place.harness("check h.jsonl --budget 0s");
     refused(&left, "`0s` leaves no time to decide anything");
+
     let left = place.harness("check h.jsonl --budget 300ms");
     assert_eq!(left.code, 2, "{left:?}");
     for part in [
@@ -351,6 +365,7 @@ fn a_budget_that_ends_says_which_and_how_far_it_came() {
     ] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
     }
+
     let left = place.harness("check h.jsonl --memory 1KiB");
     assert_eq!(left.code, 2, "{left:?}");
     for part in ["more than its 1 KiB of memory", "hint: search with more memory"] {

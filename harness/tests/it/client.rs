@@ -29,6 +29,7 @@ fn keys_are_written_read_and_watched() {
             "{words}: {left:?}"
         );
     }
+
     let watch = Background::start(&place, &format!("{client} watch a --from 1"));
     place.harness(&format!("{client} put ab 3"));
     for expected in ["a = -1 ", "a deleted ", "ab = 3 "] {
@@ -43,6 +44,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let add = format!("members add 2 {}", silent.local_addr().unwrap());
     let odd = "##[a]\u{1b}\u{9b}\u{202e}\"";
+
     for (words, code, field, expected) in [
         (format!("put a {odd}").as_str(), 0, "/committed", json!(true)),
         ("get a", 0, "/value", json!(odd)),
@@ -54,6 +56,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
         ("snapshot", 0, "/nodes/0/id", json!(1)),
         ("transfer 1", 0, "/changed", json!(false)),
         (&add, 0, "/changed", json!(true)),
+        // The same command again has nothing to do.
         (&add, 0, "/changed", json!(false)),
         ("members", 0, "/members/1/state", json!("silent")),
         ("members promote 2 --wait 100ms", 1, "/error/kind", json!("refused")),
@@ -67,6 +70,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
         let answer: Value = serde_json::from_str(&left.stdout).unwrap();
         assert_eq!(answer.pointer(field), Some(&expected), "{words}: {left:?}");
     }
+
     for (words, field, expected) in [
         ("watch a --from 1", "value", odd),
         ("lock door --ttl 10m", "state", "held"),
@@ -93,6 +97,7 @@ async fn relay_until(listener: TcpListener, node: String, marker: String) {
                 sent = requests.len();
             }
         };
+
         tokio::select! {
             () = forward => {}
             _ = tokio::io::copy(&mut from_node, &mut to_client) => {}
@@ -117,6 +122,7 @@ fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
     let node = client.rsplit(' ').next().unwrap().to_owned();
     let work = relay_until(listener, node, learner.clone());
     std::thread::spawn(move || runtime.block_on(work));
+
     let add = format!("members add 2 {learner}");
     assert_eq!(place.harness(&format!("{client} put a 1")).code, 0, "it waits for the leader");
     let left = place.harness(&format!("client --timeout 2s --nodes {relay} {add}"));
@@ -132,10 +138,12 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
     let token = |holder: &Background| holder.line().replace("holding door with token ", "");
     let write =
         |token: &str| place.harness(&format!("{client} txn --if-held door={token} put a 1")).code;
+
     let first = lock();
     let old = token(&first);
     let second = lock();
     assert_eq!(write(&old), 0);
+
     first.signal(Signal::SIGINT);
     assert_eq!([write(&token(&second)), write(&old)], [0, 1]);
 }

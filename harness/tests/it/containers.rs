@@ -73,6 +73,7 @@ impl Fixture {
             say("skipped: there is no /usr/bin/python3");
             return None;
         }
+
         let place = Place::new();
         let name = place.directory.path().file_name().unwrap().to_string_lossy().to_lowercase();
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
@@ -85,6 +86,7 @@ impl Fixture {
         );
         place.file("image/data/seed", "seed\n");
         place.file("word", "done\n");
+
         let fixture = Self { place, name };
         let script = "ln -s usr/bin usr/lib usr/lib64 . && tar c . | docker import - $0 && docker volume create $0";
         let mut import = Command::new("sh");
@@ -137,8 +139,10 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
     place.valid(
         "run --system compose.yaml --schedule kill.toml --clients 2 --rate 200 --min-time 1s",
     );
+
     let read = |file: &str| place.read(&format!("results/latest/{file}"));
     assert!(read("faults.jsonl").contains("\"effective\":true"), "{}", read("faults.jsonl"));
+    // Only n3 was killed, so only it has started twice.
     assert_eq!(
         ["n1", "n2", "n3"].map(|node| read(&format!("nodes/{node}/log"))),
         ["seed\ndone\n", "up\n", "up\nup\n"]
@@ -147,9 +151,11 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         [1, 2].map(|replica| read(&format!("assertions/other-{replica}/starts"))),
         ["up\n", "up\nup\n"]
     );
+
     assert!(read("containers/init-1.log").contains("Read-only file system"));
     assert!(read("containers/init-1.log").contains("[masked PASSWORD]"));
     assert!(!read("containers/override.json").contains("hunter2"));
+
     assert_eq!(fixture.left_behind(), "");
     let folder =
         docker(&format!("volume inspect --format {{{{.Mountpoint}}}} {}", fixture.name)).unwrap();
@@ -166,17 +172,20 @@ fn nothing_is_left_after_sigkill_with_a_paused_container_on_a_simulated_disk() {
         schedule += "[[entry]]\nat = '250s'\nfault = 'power-loss'\ntarget = 'n1'\nfor = '1s'\n";
         schedule += "how = { slow_ms = 0, torn = 'nothing' }\n";
     }
+
     fixture.place.file("faults.toml", schedule);
     let mut command = fixture.place.command(
         "run --system compose.yaml --schedule faults.toml --clients 1 --rate 10 --time 300s",
     );
     let mut run = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+
     let paused = || docker(&format!("ps --quiet --filter status=paused {}", fixture.filter()?));
     let is_paused = || paused().is_some_and(|ids| !ids.is_empty());
     let has_changed = comes_true(|| is_paused() || run.try_wait().unwrap().is_some());
     let before = (has_changed && is_paused()).then(|| fixture.left_behind());
     run.kill().unwrap();
     let said = String::from_utf8(run.wait_with_output().unwrap().stderr).unwrap();
+
     if said.contains("does not see the mounts") {
         return skip_without("docker", "the engine is in another mount namespace");
     }

@@ -49,6 +49,7 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
         assert!(
             place.read("results/latest/crash-state/command").contains("crash-state/nodes/n1/data")
         );
+
         let left = place.harness("shrink results/latest --budget 1s");
         assert!(left.stdout.contains("needs no schedule"), "{left:?}");
         if sign == "(SIGABRT)" {

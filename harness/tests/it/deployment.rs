@@ -149,6 +149,7 @@ async fn every_node_serves_every_operation() {
     let key = "k";
     assert_eq!(eventually(&mut *follow, read(key)).await, KvAnswer::Value(None));
     assert_eq!(eventually(&mut *follow, write(key, -1)).await, KvAnswer::Done);
+
     for node in cluster.deployment.nodes() {
         let value = i64::from(node.0);
         let mut pinned = cluster.client(Route::Node(node));
@@ -158,9 +159,11 @@ async fn every_node_serves_every_operation() {
         assert_eq!(eventually(&mut *pinned, cas(key, before, value)).await, KvAnswer::Mismatch);
         assert_eq!(pinned.node(), Some(node));
     }
+
     let delete = KvOperation::Delete { key: key.to_owned() };
     assert_eq!(eventually(&mut *follow, delete).await, KvAnswer::Done);
     assert_eq!(eventually(&mut *follow, read(key)).await, KvAnswer::Value(None));
+
     let stopped = cluster.deployment.stop(PATIENCE).await.unwrap();
     assert!(stopped.forced.is_empty(), "{stopped:?}");
     let exits = cluster.deployment.exits();
@@ -209,15 +212,18 @@ async fn a_paused_leader_is_seen_stopped_and_gone_around() {
     let leader = cluster.leader().await;
     let mut client = cluster.client(Route::Leader);
     assert_eq!(eventually(&mut *client, write("k", 1)).await, KvAnswer::Done);
+
     assert_eq!(deployment.pause(leader).unwrap().state, ProcessState::Stopped);
     let states = evidence::thread_states(cluster.process(leader));
     assert!(states.iter().all(|state| *state == 'T'), "{states:?}");
     assert!(!deployment.is_running(leader));
     assert_eq!(eventually(&mut *client, write("k", 2)).await, KvAnswer::Done);
     assert_ne!(client.node(), Some(leader));
+
     assert_eq!(deployment.resume(leader).unwrap().state, ProcessState::Running);
     let mut pinned = cluster.client(Route::Node(leader));
     assert_eq!(eventually(&mut *pinned, read("k")).await, KvAnswer::Value(Some(2)));
+
     deployment.pause(leader).unwrap();
     let stopped = deployment.stop(PATIENCE).await.unwrap();
     assert!(stopped.forced.is_empty(), "a paused node continues to be stopped: {stopped:?}");
@@ -230,6 +236,7 @@ async fn an_exit_that_nobody_asked_for_is_unexplained() {
     let pid = nix::unistd::Pid::from_raw(cluster.process(node));
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGABRT).unwrap();
     assert!(comes_true(|| !cluster.deployment.exits().is_empty()));
+
     let exit = cluster.deployment.exits().remove(0);
     assert_eq!((exit.node, &exit.cause), (node, &ExitCause::Unexplained));
     assert_eq!(exit.status, ExitStatus::Signal(6));
@@ -245,11 +252,13 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     for client in [&mut writer, &mut reader] {
         assert_eq!(eventually(&mut **client, write("k", 1)).await, KvAnswer::Done);
     }
+
     for node in deployment.nodes() {
         deployment.kill(node).unwrap();
     }
     let dialled = |node| deployment.hub().client_counters(node).unwrap().inward.dialled;
     let before: u64 = deployment.nodes().into_iter().map(dialled).sum();
+
     let fails = async |mut client: Box<dyn KvClient>,
                        operation: KvOperation,
                        class: ErrorClass,
@@ -262,11 +271,14 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
         let error = call.await.unwrap().unwrap_err();
         assert_eq!((error.class, error.code), (class, code), "{error}");
     };
+
+    // The two clients with a session may have been heard. A new client has no session, so it sent nothing.
     tokio::join!(
         fails(writer, write("k", 2), ErrorClass::Indefinite, "connection"),
         fails(reader, read("k"), ErrorClass::Indefinite, "connection"),
         fails(cluster.client(Route::Leader), write("k", 3), ErrorClass::Definite, "no-session"),
     );
+
     let after: u64 = deployment.nodes().into_iter().map(dialled).sum();
     assert!(after - before < 100, "{} connections for three operations", after - before);
 }
@@ -300,11 +312,13 @@ fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
     let file = folder.path().join("a file");
     std::fs::write(&file, "not a folder").unwrap();
     nodes.get_mut(&NodeId(3)).unwrap().data = file.join("data");
+
     let Err(error) = deploy(nodes, None) else { panic!("a folder inside a file") };
     let DeployError::NotReady { node, reason, log_lines, .. } = &error else { panic!("{error}") };
     assert_eq!(*node, NodeId(3));
     assert!(reason.starts_with("exited before it was ready"), "{reason}");
     assert!(log_lines.iter().any(|line| line.contains("Not a directory")), "{log_lines:?}");
+
     let failure = harness::values::exit::Failure::from(error);
     assert_eq!(failure.exit, harness::values::exit::Exit::Error);
     assert!(failure.message.starts_with("n3 exited before it was ready"), "{failure}");
@@ -320,6 +334,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
         move || deploy(nodes, Some(NodeId(1)))
     });
     let slow = Cluster { deployment: slow.await.unwrap().unwrap(), _folder: folder };
+
     for (cluster, value) in [(&fast, 1), (&slow, 2)] {
         let mut client = cluster.client(Route::Leader);
         assert_eq!(eventually(&mut *client, write("k", value)).await, KvAnswer::Done);
@@ -329,6 +344,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
             assert!(begin.elapsed() >= Duration::from_millis(80), "{:?}", begin.elapsed());
         }
     }
+
     drop(fast.deployment);
     let mut client = slow.client(Route::Leader);
     assert_eq!(eventually(&mut *client, read("k")).await, KvAnswer::Value(Some(2)));
@@ -346,18 +362,22 @@ async fn peers_speak_through_relays_where_there_are_any() {
         relays: true,
         shared_network: false,
     });
+
     let cluster = Cluster { deployment: deployment.unwrap(), _folder: folder };
     let relays = cluster.deployment.relays().unwrap();
     let leader = cluster.leader().await;
+
     let nodes = cluster.deployment.nodes();
     let pairs = nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| Link::new(from, to)));
     let links: BTreeSet<Link> = pairs.filter(|link| link.from != link.to).collect();
     let rule = MessageRule { duplicate: 0.5, delay_ms: [0, 40], ..MessageRule::default() };
     relays.begin(1, links.clone(), rule, 7);
+
     let mut client = cluster.client(Route::Leader);
     for value in 0..20 {
         assert_eq!(eventually(&mut *client, write("k", value)).await, KvAnswer::Done);
     }
+
     let counts = relays.end(1);
     // Only links from or to the leader carry messages, because followers do not send any to each
     // other.
@@ -365,6 +385,7 @@ async fn peers_speak_through_relays_where_there_are_any() {
         let counts = counts[link];
         assert!(counts.duplicated > 0 && counts.delayed > 0, "{link}: {counts:?}");
     }
+
     for node in nodes {
         let mut pinned = cluster.client(Route::Node(node));
         assert_eq!(eventually(&mut *pinned, read("k")).await, KvAnswer::Value(Some(19)));

@@ -117,9 +117,11 @@ fn a_file_that_cannot_be_used_is_told_with_its_line_and_where_to_look() {
     for part in ["cannot use the system bad.toml: line ", "harness help system-file"] {
         assert!(left.stderr.contains(part), "{}", left.stderr);
     }
+
     let left = place.harness("run --system ./absent.toml");
     assert_eq!(left.code, 254);
     assert!(left.stderr.contains("No such file"), "{}", left.stderr);
+
     let left = place.harness("run --system tiny.toml --election 1s");
     assert_eq!(left.code, 254);
     assert!(
@@ -154,6 +156,7 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
+
     let verdict = place.latest("verdict.json");
     for name in ["linearizable", "crashes", "clients"] {
         assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict}");
@@ -163,9 +166,11 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     assert!(ok > 50, "{verdict}");
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains("\"effective\":true"), "{receipts}");
+
     assert_eq!(left_behind(&place), Vec::<String>::new());
     let plan = place.latest("plan.json");
     assert_eq!(plan["system"], "tiny.toml");
+
     // A replay uses the original file only if the current directory has none.
     let run = fs::canonicalize(place.directory.path().join("results/latest")).unwrap();
     place.file("tiny.toml", "nonsense");
@@ -178,9 +183,11 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
         "{}",
         again.stderr
     );
+
     elsewhere.file("tiny.toml", "\nnonsense");
     let again = elsewhere.harness(&format!("run --replay {}", run.display()));
     assert!(again.stderr.contains("the system tiny.toml: line 2"), "{}", again.stderr);
+
     // Judging the run does not need the file.
     fs::remove_file(place.directory.path().join("tiny.toml")).unwrap();
     let again = place.harness("check results/latest --json");
@@ -227,19 +234,23 @@ fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     );
     let omitted = "Omitting cas: system `get-set` has no such operation";
     assert!(left.stderr.contains(omitted), "{}", left.stderr);
+
     let verdict = place.latest("verdict.json");
     for name in ["linearizable", "clients", "power"] {
         assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
     assert_eq!(find_check(&verdict, "power")["warnings"], Value::Null, "{verdict:#}");
+
     let invoked = invoked(&place);
     assert_eq!(invoked.keys().collect::<Vec<_>>(), ["read", "write"]);
     assert!(invoked["write"] > 20, "{invoked:?}");
+
     let plan = place.latest("plan.json");
     assert_eq!(plan["operations"], serde_json::json!(["read", "write"]));
     let header = place.read("results/latest/history.jsonl").lines().next().unwrap().to_owned();
     let header: Value = serde_json::from_str(&header).unwrap();
     assert_eq!(header["operations"], plan["operations"]);
+
     // Judging the run does not need the file.
     fs::remove_file(place.directory.path().join("get-set.toml")).unwrap();
     let again = place.harness("check results/latest --json");
@@ -262,6 +273,7 @@ connection = None
     print(json.dumps(answer)"#;
     let client = place.read("tiny_client.py").replacen("connection = None\n", start, 1);
     place.file("tiny_client.py", client.replace("    print(json.dumps(answer)", answer));
+
     let left = place.harness(
         "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --timeout 20s --seed 1 --faults none",
     );
@@ -283,6 +295,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     let bad = "client = \"python3 -u $HARNESS_HERE/tiny_client.py | sed -u '5s/.*/oops/'\"";
     assert!(tiny.contains(good));
     place.file("bad.toml", tiny.replace(good, bad));
+
     let left = place.harness(
         "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --timeout 20s --seed 1 --faults none",
     );
@@ -293,6 +306,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     assert_eq!(clients["verdict"], "unknown");
     assert!(clients["message"].as_str().unwrap().contains("it wrote `oops`, which is not JSON"));
     assert!(left.stdout.contains("it wrote `oops`"), "{}", left.stdout);
+
     let again = place.harness("check results/latest --json");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
     assert_eq!(find_check(&again, "clients"), clients);
@@ -350,6 +364,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
     assert!(tiny.contains(good));
     place.file("leaky.toml", tiny.replace(good, bad));
     place.file("leaky_node.py", LEAKY);
+
     let left = place.harness(
         "run --system leaky.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --seed 1 --faults none",
     );
@@ -362,6 +377,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
         (&verdict["verdict"], &verdict["counts"]),
         (&"error".into(), &serde_json::json!({}))
     );
+
     // The run is never judged later either, even if its history contains a clear violation.
     let history = place.read("results/latest/history.jsonl");
     let mut history = history.split_inclusive('\n').next().unwrap().to_owned();
@@ -372,10 +388,12 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
         "\n",
     ));
     place.file("results/latest/history.jsonl", &history);
+
     let again = place.harness("check results/latest");
     assert_eq!(again.code, 255, "{} {}", again.stdout, again.stderr);
     assert!(again.stdout.contains("past the proxies"), "{}", again.stdout);
     assert!(!again.stdout.contains("INVALID"), "{}", again.stdout);
+
     place.file("history.jsonl", history);
     assert_eq!(place.harness("check history.jsonl").code, 1, "by itself it is a violation");
     assert_eq!(left_behind(&place), Vec::<String>::new());
@@ -387,6 +405,7 @@ fn what_so_few_nodes_cannot_be_is_refused_before_anything_starts() {
     let tiny = place.read("tiny.toml");
     place.file("seven.toml", tiny.replace("{address:n1}", "{address:n7}"));
     place.file("five.toml", format!("survives = 5\n{tiny}"));
+
     for (file, told) in [
         (
             "seven.toml",
@@ -422,6 +441,7 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
         let good = r#"client = ["python3", "{here}/tiny_client.py"]"#;
         assert!(tiny.contains(good));
         place.file("bad.toml", tiny.replace(good, bad));
+
         let left = place.harness(
             "run --system bad.toml --nodes 3 --clients 3 --rate 60 --time 5m --seed 1 --faults none",
         );
@@ -431,6 +451,7 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
         for part in told {
             assert!(error.contains(part), "{part}: {error}");
         }
+
         let history = place.read("results/latest/history.jsonl");
         assert!(!history.contains("recovery-n1"), "nobody was waited for");
         assert_eq!(left_behind(&place), Vec::<String>::new());
@@ -447,6 +468,7 @@ fn a_node_that_does_not_listen_is_told_with_its_port_and_its_words() {
     );
     assert!(tiny.contains("7009") && tiny.contains("I am here"));
     place.file("deaf.toml", format!("start_limit = '4s'\n{tiny}"));
+
     let left = place.harness("run --system deaf.toml --nodes 1 --time 1s --faults none");
     assert_eq!(left.code, 255, "{}", left.stderr);
     let told =
@@ -470,6 +492,7 @@ fn nothing_is_left_of_a_run_that_is_killed() {
         .replace(r#"client = ["python3", "{here}/tiny_client.py"]"#, &client)
         .replace("ports =", &format!("probe = '''{probe} {leads} '''\nports ="));
     place.file("leaving.toml", tiny);
+
     let mut harness = place
         .command(
             "run --system leaving.toml --nodes 1 --clients 2 --rate 20 --time 5m --faults none",
@@ -478,11 +501,13 @@ fn nothing_is_left_of_a_run_that_is_killed() {
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
+
     let wait_until = |done: &dyn Fn() -> bool, what: &str| {
         assert!(comes_true(done), "{what}: {:?}", left_behind(&place));
     };
     let is_there = |name: &str| left_behind(&place).iter().any(|line| line.contains(name));
     wait_until(&|| is_there("/of-a-client") && is_there("tiny_node.py"), "nothing was started");
+
     harness.kill().unwrap();
     harness.wait().unwrap();
     wait_until(&|| left_behind(&place).is_empty(), "something is left");

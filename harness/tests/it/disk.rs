@@ -50,6 +50,7 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
             );
         }
     }
+
     survive(&place, "fault = 'bit-flip', target = 'n2', after = '500ms'");
     survive(&place, "fault = 'disk-error'");
     let verdict = place.latest("verdict.json");
@@ -72,6 +73,7 @@ fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
     ];
     place.file("schedule.json", schedule(&entries));
     place.valid("run --nodes 3 --rate 200 --min-time 1s --seed 5 --schedule schedule.json");
+
     let receipts = place.read("results/latest/faults.jsonl");
     let last: Value = serde_json::from_str(receipts.lines().last().unwrap()).unwrap();
     assert_eq!(
@@ -90,6 +92,7 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     let mut hang = entry(1, "disk-hang", 200, "one", Value::Null);
     hang["duration_ms"] = json!(200_000);
     place.file("schedule.json", schedule(&[hang]));
+
     let mut harness = Command::new(env!("CARGO_BIN_EXE_harness"))
         .args("run --nodes 3 --time 5m --seed 5 --schedule schedule.json --quiet".split(' '))
         .current_dir(place.directory.path())
@@ -98,10 +101,12 @@ fn a_harness_that_is_killed_leaves_no_disk() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
+
     let results = place.directory.path().join("results/latest");
     // Wait until a disk hangs, so that a node is blocked on its disk when the harness is killed.
     let start = |text: String| text.contains("\"phase\":\"start\"");
     assert!(comes_true(|| std::fs::read_to_string(results.join("history.jsonl")).is_ok_and(start)));
+
     let record = std::fs::read(results.join("deployment.json")).unwrap();
     let record: Value = serde_json::from_slice(&record).unwrap();
     let supervisor = record["guardian_pid"].as_u64().unwrap();
@@ -109,6 +114,7 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     let mounts = std::fs::read_to_string(format!("/proc/{supervisor}/mounts")).unwrap();
     assert_eq!(mounts.lines().filter(|line| line.contains(&root)).count(), 3, "{mounts}");
     assert!(who_sees(&root) >= 5, "supervisor, disks and nodes");
+
     harness.kill().unwrap();
     harness.wait().unwrap();
     assert!(comes_true(
@@ -155,6 +161,7 @@ fn an_ordinary_user_gets_disk_faults() {
     if !std::fs::read_to_string("/proc/self/uid_map").unwrap().contains("4294967295") {
         return say("skipped: the root of a user namespace cannot create devices");
     }
+
     let run = std::thread::spawn(|| {
         IdMaps::new().enter().unwrap();
         let place = Place::new();
@@ -165,12 +172,14 @@ fn an_ordinary_user_gets_disk_faults() {
         mknod(&here.join("fuse"), SFlag::S_IFCHR, Mode::empty(), makedev(10, 229)).unwrap();
         std::fs::set_permissions(here.join("fuse"), open).unwrap();
         mount(Some(&here.join("fuse")), "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
+
         // Another process copies, because a thread that forks meanwhile would keep the file open for writing.
         Command::new("cp").arg(env!("CARGO_BIN_EXE_harness")).arg(here).status().unwrap();
         write_store(&place, SYNCFS);
         let mut command = Command::new(here.join("harness"));
         command.args(STORE_RUN.split(' ')).env("PATH", "/usr/bin:/bin");
         command.current_dir(here).uid(65_534).gid(65_534);
+
         let mut unshare = Command::new("unshare");
         unshare.args(["--map-root-user", "--mount", "true"]).uid(65_534).gid(65_534);
         if unshare.current_dir(here).output().unwrap().status.success() {

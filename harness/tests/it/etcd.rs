@@ -38,6 +38,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     place.valid(&format!("{RUN} --faults kill,pause,partition"));
     let verdict = place.latest("verdict.json");
     let plan = place.latest("plan.json");
+
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
@@ -86,6 +87,7 @@ fn other_spellings_mean_the_same_to_etcd() {
         "run --system etcd --nodes 1 --heartbeat 20ms --election 100ms --schedule spelled.toml \
          --min-time 3s --clients 4 --timeout 20s --seed 1 -- --log-level=debug",
     );
+
     let has_failure_branch = place.read("results/latest/nodes/n1/log").contains("result:LESS");
     assert!(has_failure_branch);
     assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
@@ -132,6 +134,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     place.file("my.toml", SCHEDULE);
     let words = format!("{RUN} --schedule my.toml");
     let left = place.valid_by("results", || place.harness_without_namespaces(&words));
+
     let verdict = place.latest("verdict.json");
     let plan = place.latest("plan.json");
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
@@ -142,6 +145,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     let told = format!("are not confined, and can reach whatever the machine can: {why}");
     assert!(left.stderr.contains(&told), "{}", left.stderr);
     assert!(place.read("results/latest/report.html").contains("shared by the nodes: "));
+
     // All callers of a member share one proxy, and the member listens at another address.
     let deployment = place.latest("deployment.json");
     let of = |node: &str| deployment["nodes"][node]["peer_proxies"]["n3"].clone();
@@ -150,12 +154,14 @@ fn etcd_survives_where_namespaces_are_forbidden() {
         "{deployment:#}"
     );
     assert_ne!(of("n1"), deployment["nodes"]["n3"]["addresses"]["peer"]);
+
     let cluster = place.read("results/latest/cluster.jsonl");
     let audits = cluster.lines().filter(|line| line.contains("\"callers\""));
     let audits: Vec<Value> = audits.map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(audits.len() >= 2, "{cluster}");
     let last = &audits[audits.len() - 1]["callers"];
     assert!(last["found"].as_u64() >= Some(12) && last["p99_us"].as_u64() > Some(0), "{last}");
+
     let receipts = place.read("results/latest/faults.jsonl");
     let cuts: Vec<&str> = receipts.lines().filter(|line| line.contains("\"partition\"")).collect();
     assert!(!cuts.is_empty(), "{receipts}");
@@ -174,6 +180,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     place.script("renamed", script);
     let words = "run --system etcd --bin ./renamed --nodes 3 --heartbeat 50ms --election 300ms --faults none \
          --time 2m --fail-fast --rate 100 --seed 7";
+
     let left = std::thread::scope(|scope| {
         let run = scope.spawn(|| place.harness(words));
         let has_answer = || place.read_so_far("results/latest/history.jsonl").contains("\"ok\"");
@@ -182,6 +189,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
         kill(Pid::from_raw(i32::try_from(pid).unwrap()), Signal::SIGKILL).unwrap();
         run.join().unwrap()
     });
+
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
     let verdict = place.latest("verdict.json");
     let plan = place.latest("plan.json");
@@ -189,11 +197,13 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     assert_eq!(crashes["verdict"], "invalid");
     let said = crashes["message"].as_str().unwrap();
     assert!(said.starts_with("n2 ended by itself at ") && said.contains("(SIGKILL): {"), "{said}");
+
     let cluster = place.read("results/latest/cluster.jsonl");
     let exit = cluster.lines().find(|line| line.contains("\"unexplained\"")).unwrap();
     let exit: Value = serde_json::from_str(exit).unwrap();
     let last = exit["log"].as_array().unwrap().last().unwrap().as_str().unwrap();
     assert!(place.read("results/latest/nodes/n2/log").contains(last), "the end of its log: {exit}");
+
     assert_eq!(plan["version"], "9.8.7");
     let warning = plan["warning"].as_str().unwrap();
     assert!(warning.starts_with("etcd 9.8.7 is not a version whose errors were reviewed"));

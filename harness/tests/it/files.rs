@@ -41,7 +41,9 @@ fn the_worst_file_decides_the_exit_code() {
     place.file("empty.jsonl", "{\"history\":1,\"workload\":\"kv\"}\n");
     for (files, code) in [
         ("good.jsonl good.jsonl", 0),
+        // An empty history is unknown, which is worse than valid.
         ("good.jsonl empty.jsonl", 2),
+        // An unreadable file is worse than that, and a violation is the worst.
         ("text empty.jsonl good.jsonl", 254),
         ("bad.jsonl text empty.jsonl", 1),
     ] {
@@ -85,14 +87,17 @@ fn output_flags_mean_the_same_everywhere() {
         };
         vec![of("--json"), of("-q, --quiet")]
     };
+
     assert_eq!(help("run"), help("check"));
     assert_eq!(help("run"), help("simulate"));
+
     for words in ["check good.jsonl", "simulate --seed 1 --nodes 3 --seconds 10"] {
         let loud = place.harness(words);
         let quiet = place.harness(&format!("{words} -q"));
         assert_eq!((quiet.stderr.as_str(), loud.code), ("", quiet.code));
         assert_eq!(loud.stdout.is_empty(), quiet.stdout.is_empty(), "it silences stderr only");
     }
+
     let left = place.harness("check text --quiet");
     assert!(left.stderr.starts_with("error: "), "errors are told all the same: {left:?}");
 }

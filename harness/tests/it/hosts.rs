@@ -79,6 +79,7 @@ files.conf = "{node} in {folder}"
     );
     let words =
         "run --system udp.toml --schedule cut.toml --clients 6 --rate 200 --min-time 1s --seed 1";
+
     // These depend on the verdict, and on whether an answer was late.
     let is_optional = |path: &Path| path.iter().any(|part| part == "data" || part == "clients.log");
     let usual =
@@ -92,6 +93,7 @@ files.conf = "{node} in {folder}"
                 .map(|check| check["name"].clone()),
         )
     };
+
     valid(&place, words);
     let here = (usual(run_files(&place)), checks());
 
@@ -119,6 +121,7 @@ fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
     assert_eq!(place.harness("init new --client http").code, 0);
     let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
     place.file("new/http.toml", file + "client.password.env = 'SECRET'\n");
+
     let mut run = command(
         &place,
         "run --system new/http.toml --faults none --rate 100 --min-time 200ms --hosts a",
@@ -138,21 +141,26 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
         .is_ok_and(|tried| tried.status.success());
     place
         .file(".hosts/b", if can_shift { "WRAPPER='unshare --time --monotonic 5000'" } else { "" });
+
     let left = run(
         &place,
         "run --hosts a,b --nodes 3 --bug follower-read --time 60s --seed 1 --fail-fast",
     );
     assert_eq!(left.code, 1, "{left:?}");
+
     assert!(
         run_files(&place)
             .iter()
             .any(|path| path.starts_with("nodes/n2/data") && path.iter().count() > 3)
     );
     assert!(place.read("results/latest/messages.jsonl").contains(r#""from":2"#));
+
+    // The measured offset of b's clock must match the shift, within the error that the run states.
     let b = &place.latest("deployment.json")["hosts"][1];
     let wrong =
         b["steady_clock_ahead_ns"].as_i64().unwrap() - i64::from(can_shift) * 5_000_000_000_000;
     assert!(wrong.abs() <= b["clock_error_ns"].as_i64().unwrap(), "{b}");
+
     let stamps = place.read("results/latest/nodes/n2/log.times");
     let (first, _): (u64, u64) = serde_json::from_str(stamps.lines().nth(1).unwrap()).unwrap();
     assert!((1..PATIENCE.as_nanos() as u64).contains(&first), "{stamps}");
@@ -216,6 +224,7 @@ fn an_overloaded_host_counts_as_a_busy_machine() {
         let sample: Value = serde_json::from_str(line).unwrap_or_default();
         sample["starved"] == true && sample["stall_p99_ms"].as_f64() >= Some(150.0)
     };
+
     let is_seen = comes_true(|| {
         for (signal, millis) in [(Signal::SIGSTOP, 200), (Signal::SIGCONT, 30)] {
             kill(agent, signal).unwrap();
@@ -223,6 +232,7 @@ fn an_overloaded_host_counts_as_a_busy_machine() {
         }
         place.read("results/latest/cluster.jsonl").lines().any(is_starved)
     });
+
     harness.kill().unwrap();
     harness.wait().unwrap();
     assert!(is_seen, "{}", place.read("results/latest/cluster.jsonl"));
@@ -234,6 +244,7 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
     let Some(place) = place() else { return };
     let (harness, agent) = start_long_run(&place);
     kill(agent, Signal::SIGKILL).unwrap();
+
     let left = Left::of(harness.wait_with_output().unwrap());
     assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
     assert_eq!(place.latest("verdict.json")["checks"].as_array().unwrap().len(), 1);
@@ -253,6 +264,7 @@ fn an_unfit_host_is_refused_with_a_remedy_before_any_node_starts() {
         "needy.toml",
         place.read("tiny.toml").replace("needs = {", "needs = { absent-server = 'its-package',"),
     );
+
     for (words, told) in [
         ("--hosts locked", ["cannot log in to the host locked", "ssh-copy-id locked"]),
         ("--hosts other", ["the host other is Linux riscv32", "leave this host out"]),

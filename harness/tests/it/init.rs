@@ -79,6 +79,7 @@ fn the_example_with_mutual_tls_runs_and_keeps_its_keys_private() {
         prepare = ['sh', '-c', 'stat -c mode=%a {private_key}; tee {shared}/seen <{private_key}']
         programs.check = ['cat', '{shared}/seen', '{client_key}']";
     place.file("new/tls.toml", place.read("new/tls.toml") + keys);
+
     let words = "run --system new/tls.toml --faults none --clients 3 --rate 100 --min-time 500ms";
     place.valid_by("results", || place.harness(words));
     let log = place.read("results/latest/nodes/n1/log");
@@ -95,6 +96,7 @@ fn the_proof_of_a_wrong_description_shows_the_exchanges() {
     // A `cas` without its condition always succeeds.
     let file = place.read("new/http.toml").replace("?if={from}", "");
     place.file("new/http.toml", file);
+
     let left = place
         .harness("run --system new/http.toml --faults none --rate 200 --min-time 1s --timeout 20s");
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);

@@ -42,8 +42,10 @@ fn the_logs_of_etcd() {
         Ok(recorded) => recorded,
         Err(failure) => panic!("{name}: {failure}"),
     };
+
     // Read all files before judging the first one, so that reading does not affect the measured times.
     let all: Vec<_> = all.into_iter().map(|(name, legal)| (name, legal, read(name))).collect();
+
     // Other processes may use the machine, so the fastest pass counts.
     let mut best = f64::INFINITY;
     for _ in 0..10 {
@@ -91,6 +93,7 @@ fn the_files_of_elle() {
         let path = folder.join(name).canonicalize().unwrap();
         place.harness(&format!("check {} {flags}", path.display()))
     };
+
     let left = check("04-elle-paper-example.edn", "");
     assert_eq!(left.code, 1, "{left:?}");
     assert!(left.stdout.contains("G-single-item"), "{left:?}");

@@ -60,6 +60,7 @@ fn each_kind_has_its_own_leader_and_only_some_serve() {
     let entry = "[[entry]]\nat = '300ms'\nfault = 'kill'\ntarget = 'leader'\nfor = '100ms'\n";
     place.file("both.toml", format!("{entry}{entry}kind = 'store'\n"));
     place.harness(&format!("{RUN} --rate 40 --min-time 1s --schedule both.toml"));
+
     let setup = place.read("results/latest/setup.log");
     assert!(setup.contains("n1,n2,n3 n4,n5,n6 n5,n6/n1+n2+n3"), "{setup}");
     let receipts = place.read("results/latest/faults.jsonl");
@@ -67,6 +68,7 @@ fn each_kind_has_its_own_leader_and_only_some_serve() {
         ["n1", "n5"].iter().all(|node| receipts.contains(&format!(r#""nodes":["{node}"]"#))),
         "{receipts}"
     );
+
     let verdict = place.latest("verdict.json");
     for name in ["recovery", "replicas"] {
         let check = find_check(&verdict, name);

@@ -32,10 +32,12 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn the_budget_ends_endless_input() {
     for (flags, start, repeated) in [
+        // Empty lines, comments, empty lines in UTF-16, and spaces.
         ("", HEADER, &b"\n"[..]),
         ("", b"", b"# comment\n"),
         ("", b"\xff\xfe", b"\n\0"),
         ("--format edn", b"", b" "),
+        // Compressed members that hold only empty lines, or nothing.
         ("", &gzip(HEADER), &gzip(&[b'\n'; 10_000])),
         ("", &gzip(HEADER), &gzip(b"")),
     ] {
@@ -69,6 +71,7 @@ fn the_memory_limit_holds_while_text_is_parsed() {
     let elle = |n| format!(r#"{{"process":{n},"type":"invoke","f":"write","value":[{value}1]}}"#);
     place.file("a b", (0..100).map(edn).collect::<String>());
     place.file("a c", (0..100).map(elle).collect::<String>());
+
     for name in ["b", "c"] {
         let mut command = place.command("check --memory 80MiB");
         let left = Left::of(command.arg(format!("a {name}")).output().unwrap());

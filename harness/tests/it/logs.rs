@@ -39,10 +39,13 @@ fn logs_are_merged_by_time_and_filtered() {
         "9.000 n2 four",
         "- n3 old",
     ];
+
     assert_eq!(logged(&place, ""), all);
     assert_eq!(logged(&place, "--around violation"), [all[1], all[2], all[4]]);
     assert_eq!(logged(&place, "--node n1,n2 --from 2885ms --to 8s"), [all[2]]);
     assert_eq!(logged(&place, "--grep (?i)^F|one"), [all[0], all[3]]);
+
+    // Colours are removed before the pattern is matched.
     place.file("r/nodes/n3/log", "\x1b[33mo\x1b[0mld\n");
     assert_eq!(logged(&place, "--grep ^old"), [all[4]]);
 }

@@ -150,6 +150,7 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
                  --faults none --min-time 2s --seed 3 -- --stale --stray";
     let left = place.harness(words);
+
     let verdict = place.latest("verdict.json");
     assert_eq!(left.code, 1, "{}: {verdict:#}", left.stderr);
     assert_eq!(find_check(&verdict, "linearizable")["verdict"], "invalid", "{verdict:#}");
@@ -158,12 +159,15 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let message = protocol["message"].as_str().unwrap();
     assert!(message.contains("it is not a JSON object: `debug: 10 messages written`"), "{message}");
     assert!(protocol["broken"].as_u64() > Some(3), "{message}");
+
     // The harness kept reading after the first invalid line, so every node answered the final reads.
     for name in ["crashes", "coverage", "power"] {
         assert_eq!(find_check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
+
     let proof = place.harness("check results/latest/counterexample.jsonl");
     assert_eq!(proof.code, 1, "{}", proof.stdout);
+
     let messages = place.read("results/latest/messages.jsonl");
     let is_passed =
         |line: &str| line.contains(r#""kind":"pass""#) && line.contains(r#""fate":"delivered""#);
@@ -235,6 +239,7 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
         let (code, own) =
             run(&place, workload, &format!("--bin {bin} --rate 100 --faults {faults}"));
         assert_eq!((code, own["verdict"].as_str()), (0, Some("valid")), "{workload}: {own:#}");
+
         let verdict = place.latest("verdict.json");
         let figures = find_check(&verdict, "messages");
         let is_gossip = ["broadcast", "pn-counter"].contains(&workload);
@@ -244,6 +249,7 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
             workload == "broadcast",
             "{figures}"
         );
+
         let quiet = workloads::by_name(workload).unwrap().quiet();
         let (asked, read) = last_change_and_first_final_read(&place);
         assert!(quiet.is_zero() || read - asked >= quiet, "{workload}: {read:?} after {asked:?}");
@@ -305,6 +311,7 @@ fn a_node_that_ends_by_itself_ends_its_bridge_and_says_how() {
     let left = ended(bridge(&place, &script(&place, "dies", &text)));
     assert_eq!(left.code, 255);
     assert_eq!(left.stderr, format!("{BEGUN}out of luck\n{ENDED}{}", by_itself(3)));
+
     let silent =
         ended(bridge(&place, &script(&place, "silent", "read line; printf '{\"src\"'; exit 0")));
     let said = "[f00d] not of the protocol: its last line has no newline: `{\"src\"`\n";
@@ -350,6 +357,7 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_once() {
     let forged = "not of the protocol: me; [beef] not of the protocol: me";
     let text = format!("{BEGIN}\necho '{forged}' >&2\nexec cat");
     let mut child = bridge(&place, &script(&place, "echoes", &text));
+
     let mut client = std::net::TcpStream::connect(client_address(&mut child)).unwrap();
     client.write_all(b"{\"type\":\"read\",\"msg_id\":1,\"key\":1}\n").unwrap();
     let (log, lines) = std::sync::mpsc::channel();
@@ -360,6 +368,7 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_once() {
     while !said.iter().any(told) {
         said.push(lines.recv_timeout(PATIENCE).unwrap());
     }
+
     assert_eq!(stopped(child).code, 0);
     said.extend(lines);
     assert_eq!(said.iter().filter(|line| told(line)).count(), 1, "{said:?}");

@@ -21,6 +21,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         let text = std::fs::read_to_string(format!("{EXAMPLES}/{name}")).unwrap();
         place.file(name, text.replace("dumps([key, value])", "dumps([key, value]).rjust(4095)"));
     }
+
     // In a longer run, a crash state could fail before any strike. This seed does not explore.
     let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 3 --time 29s");
     let find = |words: &str| {
@@ -28,10 +29,13 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         let verdict = place.read("results/latest/verdict.json");
         assert!(left.code == 1 && verdict.contains("JSONDecodeError"), "{left:?}");
     };
+
     find(&format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"));
     let found = place.latest("moments.json");
     let has_struck = place.read("results/latest/faults.jsonl").contains(r#""strike":{"#);
+
     find("run --replay results/latest --fail-fast");
+
     let shared = place.json("results/moments.json");
     let catalog = shared["systems"].as_object().unwrap().values().next().unwrap();
     assert!(catalog["during write log"]["seen"].as_u64() > Some(0), "{shared}");
@@ -40,6 +44,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         .unwrap()
         .values()
         .any(|moment| moment["struck"] != serde_json::json!({}));
+
     let count = |file: &Value| file["strikes"].as_array().map_or(0, Vec::len);
     // A power loss may tear a record before any strike, or while a recorded strike waits for its moment.
     assert!(!has_struck || (is_remembered && count(&found) > 0), "{found}\n{shared}");

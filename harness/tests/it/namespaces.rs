@@ -160,8 +160,10 @@ async fn a_cluster_in_one_network_is_cut_and_asked_past_the_cut() {
     let process = cluster.process(NodeId(1)).to_string();
     assert_eq!(network(&process), network("self"));
     is_cut_and_asked_past_the_cut(&cluster).await;
+
     let callers = cluster.deployment.callers().unwrap();
     assert!(callers.found >= 6 && callers.p50_us > 0, "each calls each: {callers:?}");
+
     // A second deployment at the same time does not interfere.
     let other = tokio::task::spawn_blocking(|| deploy(true)).await.unwrap();
     other.leader().await;
@@ -240,11 +242,13 @@ fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
     };
     let tests = copy(&std::env::current_exe().unwrap(), "tests");
     let harness = copy(Path::new(env!("CARGO_BIN_EXE_harness")), "harness");
+
     let mut command = Command::new(tests);
     command.args(["--exact", "namespaces::a_cluster_in_namespaces_is_cut_and_asked_past_the_cut"]);
     command.args(["--nocapture"]).env("HARNESS_TEST_EXECUTABLE", harness).current_dir("/");
     let run = command.uid(NOBODY).gid(NOBODY).stdin(Stdio::null()).output().unwrap();
     let [said, why] = [run.stdout, run.stderr].map(|text| String::from_utf8(text).unwrap());
+
     if let Some((_, why)) = why.split_once("skipped: ") {
         return say(&format!("skipped: {why}"));
     }
@@ -276,6 +280,7 @@ fn nothing_is_left_of_a_harness_that_is_killed() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
+
     let lines = BufReader::new(stand_in.stdout.take().unwrap()).lines();
     let line = lines
         .map_while(Result::ok)
@@ -284,9 +289,11 @@ fn nothing_is_left_of_a_harness_that_is_killed() {
     let networks: BTreeSet<&str> = line.split(' ').collect();
     let users = users_of(&networks);
     assert!(users.len() >= 4, "three nodes and who makes sockets for them: {users:?}");
+
     // The kernel would give the number of a closed namespace to the next one, which belongs to another test.
     let _open =
         Vec::from_iter(users.iter().map(|user| std::fs::File::open(format!("{user}/ns/net"))));
+
     stand_in.kill().unwrap();
     stand_in.wait().unwrap();
     assert!(comes_true(|| users_of(&networks).is_empty()), "{:?}", users_of(&networks));

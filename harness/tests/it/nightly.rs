@@ -20,6 +20,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
         "plan.toml",
         "faults = 'none'\ncheck = './gate'\n[[runs]]\nnodes = 1\nmin-time = '100ms'\nseeds = 6\n",
     );
+
     let shard = "nightly plan.toml --shard 1/2 --results shards/a";
     let mut child = place.command(shard).stderr(Stdio::null()).spawn().unwrap();
     let has_run =
@@ -28,6 +29,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     child.wait().unwrap();
     std::fs::remove_file(place.directory.path().join("closed")).unwrap();
     assert!(has_run);
+
     let partial = place.harness("merge shards --json");
     assert_eq!(partial.code, 2, "{partial:?}");
     assert_eq!(partial.json()["gaps"], json!(["shard 1/2 did not finish", "shard 2/2 is missing"]));
@@ -39,6 +41,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     let runs = night["combinations"][0]["runs"].as_array().unwrap();
     let seeds: Vec<&str> = runs.iter().map(|run| run["seed"].as_str().unwrap()).collect();
     assert_eq!(seeds, ["1", "2", "3", "4", "5", "6"]);
+
     let report = format!("runs/{}/report.html", runs[5]["folder"].as_str().unwrap());
     assert!(place.read("results/nights/latest/index.html").contains(&report));
     assert!(place.read(&format!("results/nights/latest/{report}")).contains("<h1>"));
@@ -55,6 +58,7 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     place.file("plan.toml", plan("partitoin"));
     let left = place.harness("nightly plan.toml");
     assert!(left.code == 254 && left.stderr.contains("did you mean `partition`?"), "{left:?}");
+
     place.file("plan.toml", plan("partition"));
     let left = place.harness("nightly plan.toml --json");
     assert!(left.stderr.split_once("Running").unwrap().0.contains("cannot run"), "{left:?}");
@@ -82,11 +86,13 @@ fn the_command_that_shrink_prints_fails_again() {
     place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\nstart_limit = '10m'\n");
     let words = "run --system tiny.toml --clients 2 --rate 50 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
+
     // The node never becomes ready, so only the budget can end the trial.
     place.file("tiny_node.py", "import time; time.sleep(1000)");
     let start = std::time::Instant::now();
     assert_eq!(place.harness("shrink results/latest --budget 1s").code, 2);
     assert!(start.elapsed() < PATIENCE, "{:?}", start.elapsed());
+
     place.file("tiny_node.py", node);
     let shrunk = place.harness("shrink results/latest --budget 20s --jobs 4 --json").json();
     assert_eq!(shrunk["faults"], 0);
@@ -104,6 +110,7 @@ fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     let run = "run --schedule s.toml --nodes 3 --rate 200";
     place.file("s.toml", schedule("n4"));
     assert!(place.harness(run).stderr.contains("there is no n4"));
+
     place.file("s.toml", schedule("n2"));
     let verdict = place.valid(&format!("{run} --min-time 1s --prove --json")).json();
     let planted =
@@ -134,6 +141,7 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
         ]);
         Left::of(command.env("INPUT_ARGUMENTS", arguments).output().unwrap())
     };
+
     let left = step(FAILING);
     assert!(left.code == 1 && left.stdout.contains("::error title=linearizable"), "{left:?}");
     let output = place.read("output");
@@ -141,11 +149,13 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
         output.strip_prefix("results=").unwrap().strip_suffix("\nverdict=invalid\n").unwrap();
     assert_eq!(std::fs::read_dir(results).unwrap().count(), 1);
     assert!(place.read("summary").contains("Broken promise"));
+
     let run = std::fs::read_dir(results).unwrap().next().unwrap().unwrap().path();
     let run = copy_masked(&run, &folder.join("upload"));
     let left = step(&format!("--replay {} --fail-fast --results 'my runs'", run.display()));
     assert_eq!(left.code, 1, "{left:?}");
     assert_eq!(std::fs::read_dir(folder.join("my runs")).unwrap().count(), 1);
+
     assert!(step("--bug \"$(echo x)\"").stderr.contains("unknown bug `$(echo x)`"));
     let left = step("--min-time 5s --model missing.py");
     assert!(

@@ -50,6 +50,7 @@ impl Shell {
     }
 
     fn harness(&mut self, line: &str, shown: &[&str]) {
+        // A line that ends with `& NAME=$!` starts a job in the background.
         let (words, job) = line.split_once(" & ").map_or((line, None), |(a, b)| (a, Some(b)));
         let words = words.split(" 2>>").next().unwrap();
         let host = &self.host;
@@ -60,12 +61,15 @@ impl Shell {
             }
             _ => words.to_owned(),
         };
+
         if let Some(job) = job {
             let started = Background::start(&self.place, &words);
             assert_prints(&started, shown);
             self.jobs.insert(job.replace("=$!", ""), started);
             return;
         }
+
+        // The cluster may need time to reach the state that the page shows, so a client's command is repeated.
         let deadline = Instant::now() + PATIENCE;
         loop {
             let left = self.place.harness(&words);

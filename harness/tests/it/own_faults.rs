@@ -47,6 +47,7 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     place.file("my.toml", schedule(&[(200, "stop", "n2"), (200, "hang", "n3")]));
     let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
     assert_eq!(left.code, 2, "`hang` was not tested: {} {}", left.stdout, left.stderr);
+
     // A command that is repeated gets the next peer.
     let reason = receipt(&place, 1)["reason"].as_str().unwrap().to_owned();
     let peer = reason.strip_prefix("n2 gave evidence: n2 said to ");
@@ -54,6 +55,7 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     let why = "could not be injected: `inject` for n3 did not end within 1s";
     assert_eq!(receipt(&place, 2)["reason"], why);
     assert_eq!(place.read("system/n3"), "prepare\nheal\n");
+
     // A verdict needs no definition of the faults.
     std::fs::remove_file(place.directory.path().join("system/my.toml")).unwrap();
     assert_eq!(place.harness("check results/latest").code, 2);

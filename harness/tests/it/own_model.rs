@@ -55,6 +55,7 @@ fn the_example_is_valid_and_its_folder_starts_no_program() {
     assert!(!left.stdout.contains("planted"), "{left:?}");
     assert_eq!(place.harness("check results/latest --model new/model.py").code, 0);
 
+    // From here on, the model leaves a file if it is ever started.
     place.script("new/model.py", "#!/bin/sh\ntouch started\n");
     assert_ends(&place.harness("check results/latest"), 254, "--model new/model.py");
     assert_ends(&place.harness("check results/latest/history.jsonl"), 254, "--model PATH");
@@ -63,6 +64,7 @@ fn the_example_is_valid_and_its_folder_starts_no_program() {
     assert_eq!(place.harness("logs results/latest").code, 0);
     let started = place.directory.path().join("started");
     assert!(!started.exists());
+
     assert_ends(&place.harness("run --replay results/latest"), 254, "the model new/model.py ended");
     assert!(started.exists());
 }
@@ -99,6 +101,7 @@ fn a_model_that_fails_gives_no_verdict() {
         ("while read -r _; do echo '[[[2,0]]]'; done", 1, "get → 2"),
         ("read -r _; echo oops >&2; exit 7", 2, "ended (exit status: 7), and said last `oops`"),
         ("while read -r _; do echo hello; done", 2, "wrote `hello`, which is not JSON"),
+        // The same question gets a new answer each time.
         ("while read -r _; do echo \"[[[1,$((n+=1))]]]\"; done", 2, "answers differently"),
     ] {
         assert_ends(&check_by(&place, commands), code, text);

@@ -22,9 +22,11 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
         entry(2500, "partition", ""),
     ];
     place.file("faults.toml", entries.concat());
+
     place.valid(
         "run --system udp.toml --schedule faults.toml --clients 6 --rate 200 --min-time 1s --seed 1 --capture",
     );
+
     let receipts = place.read("results/latest/faults.jsonl");
     assert_eq!(receipts.matches("\"effective\":true").count(), 4, "{receipts}");
     let packets = &place.latest("network.json")["packets"];
@@ -53,9 +55,11 @@ fn assert_tshark_reads_the_capture(place: &Place) {
         .args(fields.concat())
         .arg("-r")
         .arg(place.directory.path().join("results/latest/capture.pcapng"));
+
     let Ok(read) = tshark.output() else {
         return writeln!(std::io::stderr().lock(), "skipped: there is no tshark").unwrap();
     };
+
     assert!(read.status.success(), "{}", String::from_utf8_lossy(&read.stderr));
     let text = String::from_utf8_lossy(&read.stdout);
     assert!(text.contains("delivered\tn2\t\n") && text.contains("dropped\tn"), "{text}");
@@ -108,6 +112,7 @@ fn a_node_and_its_probe_return_on_a_new_machine() {
          own_folders = ['/run', '/tmp', '/dev/shm']\nclient = ['python3', '{{here}}/get_set_client.py']\n\
          start = {start:?}\nprobe = {probe:?}"
     );
+
     place.file("boots.toml", file);
     let how = "how = { slow_ms = 0, torn = 'nothing' }";
     place.file(
@@ -116,6 +121,7 @@ fn a_node_and_its_probe_return_on_a_new_machine() {
             "[[entry]]\nat = '500ms'\nfault = 'power-loss'\ntarget = 'n1'\nfor = '100ms'\n{how}"
         ),
     );
+
     let boots =
         |file: &str| BTreeSet::from_iter(place.read_so_far(file).lines().map(str::to_owned));
     let words = "run --system boots.toml --schedule off.toml --clients 2 --rate 50 --time 5m";
@@ -123,6 +129,7 @@ fn a_node_and_its_probe_return_on_a_new_machine() {
     place.harness_until(words, || {
         boots("probe.boots").len() > 1 && receipts().contains("power-loss")
     });
+
     assert!(receipts().contains(r#""not_simulated":[],"restarted":[{"#), "{}", receipts());
     assert_eq!((boots("node.boots").len(), boots("node.boots")), (2, boots("probe.boots")));
 }

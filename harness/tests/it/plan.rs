@@ -27,6 +27,7 @@ fn a_series_prints_one_line_a_run_and_a_summary() {
     assert!(lines[1].contains("2/2 · seed 8 · "), "{}", lines[1]);
     assert!(lines[3].contains("VALID No violation was found · 2 runs · 2 valid"), "{}", lines[3]);
     assert_eq!(left.stderr.matches("Planning").count(), 1, "{}", left.stderr);
+
     let page = place.read("results/series.html");
     let (before, _) = page.rsplit_once("/report.html").unwrap();
     let (_, run) = before.rsplit_once('"').unwrap();

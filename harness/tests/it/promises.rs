@@ -63,6 +63,7 @@ fn a_quiet_period_heals_a_fault_and_a_killed_driver_rules_out_the_finally_progra
         state always ${healed:-false} healed; kill -KILL $$"#;
     script(&place, "t/singleton_driver_a", body);
     script(&place, "t/finally_b", "exit 1");
+
     let left = place.harness("run --workload ./t --nodes 3 --schedule pause.toml --min-time 1s");
     assert_eq!(left.code, 2, "{left:?}");
     let stated = place.read("results/latest/assertions.jsonl");

@@ -46,12 +46,14 @@ impl TraceReader {
             [sender, "→", to, ref body @ ..] => (sender, to.parse().unwrap(), body),
             _ => return None,
         };
+
         let (from, term) = sender.split_once('@').unwrap();
         let (from, term) = (from.parse().unwrap(), term.parse().unwrap());
         let heartbeat = |commit| {
             let previous = Position::default();
             RaftRequest::Append { previous, count: 0, last: previous, commit }
         };
+
         let mut entries = Vec::<SentEntry>::new();
         let (request, last_index) = match *body {
             ["Vote", last, ..] => (RaftRequest::Vote { last: position(value(last)) }, None),
@@ -78,6 +80,7 @@ impl TraceReader {
             }
             _ => return Some(CallEvent::Other { from, to }),
         };
+
         let call = RaftCall { sent, from, to, term, request };
         self.requests.entry((from, to, term, last_index)).or_insert(call);
         Some(CallEvent::Request { call, entries, leader: None })

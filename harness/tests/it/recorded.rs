@@ -52,6 +52,7 @@ fn what_a_killed_harness_recorded_is_judged() {
     let place = killed(&read_after_two_writes("7"));
     let left = place.harness(&format!("check {RUN} --json"));
     assert_eq!(left.code, 2, "no kill was injected: {left:?}");
+
     let expected = [
         ("linearizable", "valid"),
         ("crashes", "valid"),
@@ -63,6 +64,7 @@ fn what_a_killed_harness_recorded_is_judged() {
     let found = verdicts(&left);
     assert_eq!(found[..4], expected[..4]);
     assert_eq!(found.len(), 5);
+
     let stored: VerdictDocument =
         serde_json::from_str(&place.read(&format!("{RUN}/verdict.json"))).unwrap();
     assert!(!stored.provisional, "the verdict took the place of the provisional one");
@@ -113,6 +115,7 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         violation.explanation.as_mut().unwrap().circumstances.clear();
         violation
     };
+
     let mut whole = violation(RUN);
     let again = violation(&format!("{RUN}/counterexample.jsonl"));
 
@@ -187,6 +190,7 @@ fn a_harness_killed_before_the_first_operation() {
     std::fs::remove_file(place.directory.path().join(RUN).join("faults.jsonl")).unwrap();
     let left = place.harness(&format!("check {RUN}"));
     assert_eq!(left.code, 2, "{left:?}");
+
     std::fs::remove_file(place.directory.path().join(RUN).join("history.jsonl")).unwrap();
     assert_eq!(place.harness(&format!("check {RUN}")).code, 2);
     assert!(place.harness("list runs").stdout.contains("20261120-152419-register-7"));

@@ -36,6 +36,7 @@ fn a_run_with_a_cut_or_missing_file_is_reported() {
         let text = place.read(&path);
         place.file(&path, &text.as_bytes()[..text.len() / 3]);
         assert!(written(&place, "results/old").contains("<title>INVALID: "), "{name}");
+
         std::fs::remove_file(place.directory.path().join(&path)).unwrap();
         assert_eq!(place.harness("report results/old").code, 0);
         let page = place.read("results/old/report.html");
@@ -51,16 +52,19 @@ fn a_run_with_a_cut_or_missing_file_is_reported() {
 fn an_exported_history_is_judged_and_reported_like_the_original() {
     let place = place();
     place.file("h.edn", written(&place, "results/old --as edn"));
+
     let verdict = |words| serde_json::from_str::<Value>(&place.harness(words).stdout).unwrap();
     let original = verdict("check results/old/history.jsonl --json");
     let exported = verdict("check h.edn --independent --json");
     assert_eq!(original["checks"][0]["message"], exported["checks"][0]["message"]);
     assert_eq!(original["counts"]["read"], exported["counts"]["read"]);
+
     let checked = place.harness("check h.edn --independent").stdout;
     assert!(checked.ends_with("Report harness report h.edn --independent\n"), "{checked}");
     assert_eq!(place.harness("report h.edn --independent").code, 0);
     assert!(place.read("h.edn.report.html").contains(&format!("<h1>{HEADLINE}")));
     assert_eq!(place.harness("report h.edn --independent -o ./h.edn").code, 254);
+
     place.file("proof", written(&place, "h.edn --independent --as counterexample"));
     assert_eq!(place.harness("check proof").code, 1);
 }
@@ -142,11 +146,13 @@ fn the_server_shows_runs_and_nothing_else() {
             );
         }
     }
+
     let mut server =
         Server(place.command("serve --port 0").stdout(Stdio::piped()).spawn().unwrap());
     let line = BufReader::new(server.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     let address = line.split('/').nth(2).unwrap();
     assert!(address.starts_with("127.0.0.1:"), "{line}");
+
     for (request, host, expected) in [
         ("GET /", address, "<a href=\"old/\">"),
         ("GET /", address, "<a href=\"nights/first/\">"),
@@ -157,11 +163,14 @@ fn the_server_shows_runs_and_nothing_else() {
         ("GET /old/shrunk.md", address, "Cut off n1"),
         ("GET /old/", "localhost", HEADLINE),
         ("GET /old/history.jsonl", address, "\"invoke\""),
+        // Nothing outside of a run is served, by a path or by a link.
         ("GET /old/%2e%2e/../outside", address, "404 Not Found"),
         ("GET /old", address, "404 Not Found"),
         ("GET /old/link", address, "404 Not Found"),
+        // The data of nodes is not served.
         ("GET /old/nodes/n1/data/settings", address, "403 Forbidden"),
         ("DELETE /old/", address, "405 Method"),
+        // A foreign host name could come from DNS rebinding.
         ("GET /", "other.test", "403 Forbidden"),
     ] {
         let mut stream = TcpStream::connect(address).unwrap();
@@ -171,5 +180,6 @@ fn the_server_shows_runs_and_nothing_else() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.contains(expected), "{request}: {answer}");
     }
+
     assert!(!place.directory.path().join("results/old/report.html").exists());
 }

@@ -178,6 +178,7 @@ fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
     assert_eq!(place.verdict_of("linearizable"), "invalid");
     assert!(place.verdict()["coverage"]["marks"]["follower-read"]["triggered"].as_u64() > Some(0));
     assert!(place.folder().join("nodes/n1/data").is_dir(), "data of an invalid run is kept");
+
     let proof = place.folder().join("counterexample.jsonl");
     let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
     let again = check.arg("check").arg(proof).stdout(Stdio::null()).status().unwrap();
@@ -192,6 +193,7 @@ fn a_follower_that_holds_something_else_is_found_without_asking_it() {
     let schedule = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/schedules/follower-down.toml");
     let words = "--bug snapshot-drops-sessions --nodes 3 --min-time 8s --seed 4 --schedule";
     assert_eq!(place.run(&format!("{words} {schedule}")), 1);
+
     let verdict = place.verdict();
     assert!(verdict["coverage"]["snapshots_installed"].as_u64() > Some(0), "{verdict:#}");
     let find = |document: &Value| {
@@ -203,6 +205,7 @@ fn a_follower_that_holds_something_else_is_found_without_asking_it() {
     let message = check["message"].as_str().unwrap();
     assert!(message.contains(" has applied the same entries as n"), "{message}");
     assert!(message.contains("but holds other data and sessions: k"), "{message}");
+
     let mut again = Command::new(env!("CARGO_BIN_EXE_harness"));
     let judged = again.arg("check").arg(place.folder()).stdout(Stdio::null()).status().unwrap();
     assert_eq!((judged.code(), find(&place.verdict())), (Some(1), check));
@@ -260,6 +263,7 @@ fn a_signal_after_the_work_ends_a_series() {
     let is_checked =
         |run: fs::DirEntry| holds(&run.path().join("cluster.jsonl"), "\"phase\":\"check\"");
     assert!(comes_true(|| runs().any(is_checked)), "the check never began");
+
     run.signal(SIGINT);
     let begun = runs().count();
     assert_eq!(run.exit_code(), Some(130));
@@ -281,6 +285,7 @@ fn a_signal_ends_all_runs_of_a_parallel_series() {
         // On a single processor, the second run may have to wait.
         let runs = std::thread::available_parallelism().unwrap().get().min(2);
         assert!(comes_true(|| with("history.jsonl", ANSWERED_READ) >= runs));
+
         run.signal(sent);
         assert_eq!(run.exit_code(), code);
         place.await_nothing_left();
@@ -349,6 +354,7 @@ fn workloads_for_stores_run_and_find_their_bugs() {
         place.valid(&format!("{calm} {words}"));
         assert_eq!(place.verdict_of(check), "valid", "{}", place.verdict());
     }
+
     assert_eq!(run("append --bug transaction-at-leader --time 5m --fail-fast"), 1);
     assert_eq!(place.verdict_of("isolation"), "invalid");
     assert_eq!(run("kv --bug transaction-at-leader"), 254);

@@ -16,10 +16,12 @@ fn a_correct_cluster_is_valid_and_a_seed_fixes_every_byte() {
         assert_eq!(first.stdout, place.harness(&words).stdout);
         first.stdout
     });
+
     for part in ["VALID", "linearizable", "promises", "coverage", "changes of leader", "snapshots"]
     {
         assert!(text.contains(part), "{part}: {text}");
     }
+
     let document: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(document["seconds"]["run"], 0.0);
     assert_eq!(document["checks"].as_array().unwrap().len(), 3);
@@ -85,6 +87,7 @@ fn relays_change_the_run_and_their_bug_is_found() {
         relayed.stdout
     );
     assert_ne!(direct.stdout, relayed.stdout.replace(" --relays 2", ""));
+
     let words = format!("{words} --relays 2 --bug relay-acks-for-others");
     let left = place.harness(&words);
     for part in ["INVALID", "durable quorum", "forge an", "--relays 2"] {

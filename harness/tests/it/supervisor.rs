@@ -103,6 +103,7 @@ fn a_server_behind_a_shell_may_shut_down_until_it_is_killed() {
         let spawn = shell(folder.path(), node, &format!("{wrapper} /bin/sh -c '{server}'; true"));
         let log = spawn.log.clone();
         let has_logged = |word| std::fs::read_to_string(&log).unwrap().contains(word);
+
         let pid = supervisor.spawn(spawn).unwrap();
         let server: i32 = supervisor.await_ready(pid, PATIENCE).unwrap().parse().unwrap();
         supervisor.signal(NodeId(node), NodeSignal::Terminate).unwrap();
@@ -110,11 +111,13 @@ fn a_server_behind_a_shell_may_shut_down_until_it_is_killed() {
             comes_true(|| evidence::thread_states(pid).is_empty() && has_logged("asked")),
             "{wrapper}"
         );
+
         if is_killed {
             supervisor.signal(NodeId(node), NodeSignal::Kill).unwrap();
         } else {
             std::fs::write(go, "").unwrap();
         }
+
         let status = supervisor.await_exit(pid, PATIENCE).unwrap().status;
         assert_eq!((status == ExitStatus::Signal(9), has_logged("saved")), (is_killed, !is_killed));
         assert_gone(&[server]);
@@ -127,6 +130,7 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
     let supervisor = supervisor();
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
     supervisor.await_ready(pid, PATIENCE).unwrap();
+
     let ration = CpuShare { run_ms: 20, stop_ms: 80 };
     assert_eq!(supervisor.ration(NodeId(1), Some(ration)).unwrap(), pid);
     let mut stopped = 0;
@@ -137,12 +141,15 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
         (looks / 2..looks).contains(&stopped)
     });
     assert!(is_mostly_stopped, "stopped in {stopped} of {looks} looks");
+
     supervisor.ration(NodeId(1), None).unwrap();
     assert_eq!(looks_stopped(pid), 0);
+
     supervisor.ration(NodeId(1), Some(ration)).unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
     assert_eq!(looks_stopped(pid), 0, "the signal ended the turns");
     assert!(supervisor.ration(NodeId(2), Some(ration)).is_err(), "there is no such node");
+
     supervisor.close().unwrap();
     assert_gone(&[pid]);
 }
@@ -278,6 +285,7 @@ fn the_signals_of_a_terminal_do_not_end_it() {
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT] {
         kill(own, signal).unwrap();
     }
+
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
     supervisor.await_ready(pid, PATIENCE).unwrap();
     // The supervisor blocks SIGTERM, but its nodes must not inherit that.
@@ -314,6 +322,7 @@ fn a_killed_harness_leaves_nothing() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
+
     let lines = BufReader::new(stand_in.stdout.take().unwrap()).lines();
     let line = lines
         .map_while(Result::ok)
@@ -322,6 +331,7 @@ fn a_killed_harness_leaves_nothing() {
     let pids: Vec<i32> = line.split(' ').filter_map(|pid| pid.parse().ok()).collect();
     assert_eq!(pids.len(), 7, "six processes and the supervisor: {line}");
     assert!(pids.iter().all(|pid| !is_gone(*pid)));
+
     stand_in.kill().unwrap();
     assert_gone(&pids);
     stand_in.wait().unwrap();
@@ -369,6 +379,7 @@ fn a_harness_that_talks_nonsense_loses_its_nodes() {
          \"args\":[\"600\"],\"env\":[],\"log\":{log:?}}}}}}}\n"
     );
     let endless = "x".repeat(1 << 20);
+
     for nonsense in ["{\"dance\":{}}\n", "\u{0}\n", endless.as_str()] {
         let (mut ours, mut process) = raw_supervisor();
         ours.write_all(spawn.as_bytes()).unwrap();
@@ -377,6 +388,7 @@ fn a_harness_that_talks_nonsense_loses_its_nodes() {
         let reply = replies.next().unwrap().unwrap();
         let pid = reply.split_once("\"pid\":").unwrap().1.trim_end_matches('}').parse().unwrap();
         assert!(!is_gone(pid), "{reply}");
+
         // The supervisor closes the connection partway through the unterminated message.
         let _ = ours.write_all(nonsense.as_bytes());
         let farewell = replies.map_while(Result::ok).last().unwrap_or_default();

@@ -35,6 +35,7 @@ fn names_and_contents_of_files_stay_text() {
         "schedule",
         format!("[[entry]]\nat='1s'\nfor='1s'\nfault={}", serde_json::json!(words)),
     );
+
     for (verb, path) in [
         ("check", name.as_str()),
         ("check --json", &name),
@@ -51,6 +52,7 @@ fn names_and_contents_of_files_stay_text() {
         assert!(all.contains("error"), "{verb}: {all}");
         assert_inert(&all);
     }
+
     let json = place.command("check --json").arg(&name).output().unwrap().stdout;
     assert_eq!(serde_json::from_slice::<serde_json::Value>(&json).unwrap()["run"], name);
     let github = Left::of(place.command("report --as github").arg(&name).output().unwrap());
@@ -99,6 +101,7 @@ fn a_printed_command_can_be_pasted() {
         let mut check = place.command("check --initial \"it's\" --");
         let left =
             Left::of(check.arg(name).env("COLUMNS", "50").env("TERM", "dumb").output().unwrap());
+
         let (_, command) = left.stdout.split_once("Report harness").unwrap();
         let script = format!("\"$0\"{command}");
         let mut shell = Command::new("bash");

@@ -60,12 +60,14 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
         place.file("h.jsonl", history_of(words[1], lines));
         let command = ["check", "h.jsonl"].iter().chain(&words[2..]).copied();
         let command = command.collect::<Vec<_>>().join(" ");
+
         let document = place.harness(&format!("{command} --json")).json();
         let violations = document["checks"][0]["violations"].as_array().expect(case);
         let name = format!("known as {},", words[0]);
         let number = violations
             .iter()
             .position(|violation| violation["sentences"].to_string().contains(&name));
+
         screens += &format!("==== {}\n", words[0]);
         match number.unwrap_or_else(|| panic!("{case}\n{violations:#?}")) {
             0 => {
@@ -81,6 +83,7 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
             number => screens += &format!("{:#}\n\n", violations[number]["explanation"]),
         }
     }
+
     insta::with_settings!({
         snapshot_path => "../../testdata/snapshots",
         prepend_module_to_snapshot => false,
@@ -93,6 +96,7 @@ fn the_promise_decides_the_exit_code() {
     let place = Place::new();
     place.file("h.jsonl", WRITE_SKEW);
     for (level, code) in [
+        // Snapshot isolation allows write skew, and every serializable level forbids it.
         ("snapshot-isolation", 0),
         ("strong-snapshot-isolation", 0),
         ("serializable", 1),
@@ -104,6 +108,7 @@ fn the_promise_decides_the_exit_code() {
         assert_eq!(left.code, code, "{level}: {left:?}");
         assert!(!left.stdout.contains("Isolation level"), "a promise was stated: {left:?}");
     }
+
     let left = place.harness("check h.jsonl --consistency snapshot");
     assert_eq!(left.code, 254, "{left:?}");
     assert!(left.stderr.contains("no such consistency model; there are strict-"), "{left:?}");
@@ -118,6 +123,7 @@ fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
     let whole = left.json();
     let file = place.read(&format!("{RUN}/counterexample.jsonl"));
     assert_eq!(file.lines().count(), 5, "two transactions of three: {file}");
+
     let again = place.harness(&format!("check {RUN}/counterexample.jsonl --json"));
     assert_eq!(again.code, 1, "{again:?}");
     let whole = &whole["checks"][0];
@@ -142,6 +148,7 @@ fn sessions_without_times_are_read() {
         let left = place.harness("check h.txt --consistency serializable");
         assert_eq!(left.code, 0, "without the order of the sessions it is legal: {left:?}");
     }
+
     place.file("h.txt", "w 1 10\nr 1\n");
     let left = place.harness("check h.txt");
     assert_eq!(left.code, 254, "{left:?}");
@@ -152,12 +159,16 @@ fn sessions_without_times_are_read() {
 fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
     let place = Place::new();
     for (text, flags, code, words) in [
+        // A key begins with 0, unless `--initial` says otherwise.
         ("r(1,0,0,1) w(1,7,0,1)", "", 0, ""),
         ("r(1,0,0,1) w(1,7,0,1)", "--initial 5", 1, "unwritten-value"),
+        // The transaction -1 has aborted, so its write must not be read.
         ("w(1,7,0,-1) w(1,8,0,1) r(1,8,1,2)", "", 0, ""),
         ("w(1,7,4,-1) r(1,9,4,-1) w(1,8,4,1) r(1,7,1,2)", "--consistency read-committed", 1, "G1a"),
+        // A session must see its own write. Another session need not.
         ("w(1,0,0,0) w(1,7,1,1) r(1,0,1,2)", "--consistency causal", 1, "not causal"),
         ("w(1,0,0,0) w(1,7,1,1) r(1,0,2,2)", "--consistency causal", 0, ""),
+        // A first transaction that writes one value everywhere counts as the setup.
         ("w(1,5,0,0) w(2,5,0,0) w(1,7,1,1) r(1,5,1,2)", "", 1, "counts as the setup"),
         ("w(1,1,0,1) w(2,1,0,1) w(1,2,1,2) r(1,1,1,3)", "", 0, ""),
         ("w(1,5,0,0) w(2,2,0,0) w(1,7,1,1) r(1,5,1,2)", "", 0, ""),
@@ -179,6 +190,7 @@ fn forgetful_run(nodes: &[u64], fault: &str) -> Place {
         (1, r#"["r",1,null]"#, r#"["r",1,[1]]"#),
     ];
     steps.extend(nodes.iter().map(|node| (*node, r#"["r",10,null]"#, r#"["r",10,[6]]"#)));
+
     let mut text = format!(
         "{{\"history\":2,\"workload\":\"append\",\"consistency\":\"serializable\"}}\n{fault}"
     );
@@ -192,6 +204,7 @@ fn forgetful_run(nodes: &[u64], fault: &str) -> Place {
             );
         }
     }
+
     let place = killed(&text);
     let plan = format!("{RUN}/plan.json");
     place.file(&plan, place.read(&plan).replace("\"register\"", "\"append\""));
@@ -208,6 +221,7 @@ fn a_lost_commit_is_a_violation_in_a_run_and_a_warning_in_a_file() {
         assert_eq!(left.code, 1, "{left:?}");
         assert!(left.stdout.contains("The acknowledged append of 5 to key 10 is lost"), "{left:?}");
     }
+
     let left = place.harness(&format!("check {RUN}/history.jsonl --json"));
     assert_eq!(left.code, 0, "{left:?}");
     assert!(left.json()["checks"][0]["warnings"].to_string().contains("seems lost"), "{left:?}");
@@ -216,6 +230,7 @@ fn a_lost_commit_is_a_violation_in_a_run_and_a_warning_in_a_file() {
 #[test]
 fn a_run_whose_final_reads_prove_nothing_neither_accuses_nor_passes() {
     let unhealed = r#"{"index":0,"time":0,"process":"nemesis","type":"info","f":"partition","value":{"id":1,"phase":"start"}}"#;
+    // One node was not asked, or a partition was never healed.
     for place in [forgetful_run(&[1, 2], ""), forgetful_run(&[1, 2, 3], &format!("{unhealed}\n"))] {
         let check = &place.harness(&format!("check {RUN} --json")).json()["checks"][0];
         assert_eq!(check["verdict"], "unknown", "{check}");
@@ -227,8 +242,10 @@ fn writers_of_postgres_with_replicas_are_judged_at_the_level_of_the_primary() {
     let history =
         WRITE_SKEW.replace("\"history\":1", "\"history\":2,\"consistency\":\"read-atomic\"");
     for (isolation, flags, verdict) in [
+        // The primary promises more than the replicas, unless a flag names the model.
         ("serializable", "", "invalid"),
         ("serializable", " --consistency read-atomic", "valid"),
+        // Repeatable read allows write skew.
         ("repeatable-read", "", "valid"),
     ] {
         let place = killed(&history);
@@ -243,6 +260,7 @@ fn writers_of_postgres_with_replicas_are_judged_at_the_level_of_the_primary() {
             plan[field] = value.into();
         }
         place.file(&path, plan.to_string());
+
         let check = &place.harness(&format!("check {RUN} --json{flags}")).json()["checks"][0];
         assert_eq!(check["verdict"], verdict, "{isolation}{flags}: {check}");
     }
@@ -254,6 +272,7 @@ fn a_bank_shows_the_read_that_is_wrong() {
     let event = |process: u64, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
     };
+
     let text = |read: &str| {
         let transfer = "{:from 0, :to 1, :amount 5}";
         [
@@ -266,8 +285,10 @@ fn a_bank_shows_the_read_that_is_wrong() {
         ]
         .concat()
     };
+
     for (read, code, shown) in [
         ("{0 5, 1 15}", 0, "2 reads"),
+        // The total is not 20, an account is missing, or a balance is negative.
         ("{0 5, 1 10}", 1, "c1 saw 15"),
         ("{0 20}", 1, "c1 saw 0"),
         ("{0 -5, 1 25}", 1, "c1 saw -5 in account 0"),
@@ -342,6 +363,7 @@ fn published_histories_get_their_verdicts() {
             let found = levels.iter().find(|found| found["level"] == level).unwrap();
             found["verdict"].as_str().unwrap().to_owned()
         };
+
         let oracle = [
             "serializable",
             "strict-serializable",
@@ -354,10 +376,12 @@ fn published_histories_get_their_verdicts() {
             let expected = if expected == "yes" { "valid" } else { "invalid" };
             assert_eq!(verdict(level), expected, "{}: {level}", row[0]);
         }
+
         for level in row[4].split_whitespace() {
             let is_known = levels.iter().any(|found| found["level"] == level);
             assert!(!is_known || verdict(level) == "invalid", "{}: {level}", row[0]);
         }
+
         for (note, level) in [
             ("snapshot isolation violated", "snapshot-isolation"),
             ("serializable violated", "serializable"),

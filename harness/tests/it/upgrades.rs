@@ -38,6 +38,7 @@ fn a_node_keeps_its_variant_through_a_kill() {
     let start = r#"start = "echo started $HARNESS_FORMAT; $HARNESS_HERE/announce & exec python3 $HARNESS_HERE/formats_node.py $HARNESS_ADDRESS $HARNESS_DATA/log""#;
     let lines = file.lines().map(|line| if line.starts_with("start =") { start } else { line });
     place.file("formats.toml", Vec::from_iter(lines).join("\n"));
+
     // The kill waits for the receipt of the upgrade, because it would skip a node that is still restarting.
     let has_receipt = "grep -qs upgrade $HARNESS_HERE/results/latest/faults.jsonl";
     place.script(
@@ -47,6 +48,7 @@ fn a_node_keeps_its_variant_through_a_kill() {
     let kill = entry("kill", 1500) + "moment = 'log upgraded'\nwithin = '60s'";
     place.file("faults.toml", entry("upgrade", 700) + &kill);
     place.valid(&format!("{RUN} --min-time 1s --schedule faults.toml -- other_format=read"));
+
     let log = place.read("results/latest/nodes/n1/log");
     let starts =
         Vec::from_iter(log.lines().filter_map(|line| Some(line.split_once("started ")?.1)));

@@ -83,6 +83,7 @@ fn the_bug_is_found_and_shrunk() {
     // On a busy machine, a node could miss the store's timeout without any fault, and so show the bug.
     place.file("store.py", STORE.replace("timeout=0.2", "timeout=60"));
     calm.assert_passes(&place.valid(&calm.words.replace("--min-time 2s", "--min-time 300ms")));
+
     place.file("store.py", STORE);
     let left = place.harness(failing.words);
     assert_eq!(left.code, 1, "{left:?}");
@@ -94,6 +95,7 @@ fn the_bug_is_found_and_shrunk() {
         "Shrink harness shrink",
     ];
     failing.assert_shows(&left, &parts);
+
     if std::env::var("NIGHT").is_ok_and(|night| night == "1") {
         let left = place.harness(shrink.words);
         assert_eq!(left.code, 0, "{left:?}");
@@ -104,6 +106,7 @@ fn the_bug_is_found_and_shrunk() {
         assert_eq!(left.code, 2, "{left:?}");
         shrink.assert_shows(&left, &["Shrinking "]);
     }
+
     place.file("store.py", "import absent");
     let left = place.harness("retest results/latest");
     assert_eq!(left.code, 125, "a store that does not start is neither good nor bad: {left:?}");

@@ -42,6 +42,7 @@ pub(super) fn assemble(
 ) -> Result<History, HistoryError> {
     let RecordedEvents { events: mut raw, left_out } = recorded;
     refuse_unsupported(&raw, options)?;
+
     let mut warnings = Vec::new();
     let order = sort(&mut raw, options.format, &mut warnings);
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
@@ -53,10 +54,12 @@ pub(super) fn assemble(
             sets::to_lists(&mut event.value);
         }
     }
+
     if left_out {
         warnings
             .push("the last line has no newline: it may have been cut, and is left out".to_owned());
     }
+
     spell_micro_operations(&mut events);
     let name = match &options.workload {
         Some(name) => name.clone(),
@@ -71,10 +74,12 @@ pub(super) fn assemble(
                     .to_owned(),
         });
     }
+
     if is_eventual || workload::EVENTUAL.contains(&&*name) {
         mark_final(&mut events, &final_reads);
     }
     adopt_functions(&mut events, &name);
+
     let mut header = Header::new(name);
     header.initial = initial_value(options);
     let mut history = super::pair(header, events, order, &lines)?;
@@ -218,6 +223,7 @@ fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
         "write" => operation.input.is_null(),
         _ => false,
     };
+
     if !may_have_null_reads {
         return;
     }
@@ -226,6 +232,7 @@ fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     if can_hold_null {
         return;
     }
+
     let is_null_read = |operation: &&Operation| {
         let null = matches!(&operation.outcome, Outcome::Ok { value: Value::Null, .. });
         null && operation.f.as_str() == "read"
@@ -249,6 +256,7 @@ fn convert_events(
     let indexed = can_keep_indexes(&raw, warnings);
     let mut clients = ClientProcesses::new(&raw, options);
     let mut events = Vec::with_capacity(raw.len());
+
     for (position, mut event) in (0_u64..).zip(raw) {
         let index = match event.index.take() {
             Some(index) if indexed => index,
@@ -258,6 +266,7 @@ fn convert_events(
         let event = clients.event(event, index);
         events.push(event.map_err(|problem| HistoryError::Event { line, column: 1, problem })?);
     }
+
     if clients.reused > 0 {
         warnings.push(format!(
             "{} operations were invoked by a process whose last one ended as info: that operation stays \
@@ -378,6 +387,7 @@ impl<'a> ClientProcesses<'a> {
             key: None,
             retired: false,
         });
+
         // A process that goes on after an info gets a new number, because its last operation stays open.
         if kind == Kind::Invoke && client.retired {
             client.retired = false;
@@ -385,6 +395,7 @@ impl<'a> ClientProcesses<'a> {
             self.next_number += 1;
             self.reused += 1;
         }
+
         let (key, value) = if self.options.independent {
             // The value is a pair, `[key value]`.
             let is_cas = f.as_deref() == Some("cas");
@@ -392,11 +403,13 @@ impl<'a> ClientProcesses<'a> {
         } else {
             (key.or_else(|| key_of_invocation(kind, client)), value)
         };
+
         match kind {
             Kind::Invoke => client.key.clone_from(&key),
             Kind::Info => client.retired = true,
             Kind::Ok | Kind::Fail => {}
         }
+
         let process = Process::Client(client.number);
         let f = self.function(f, kind, &value)?;
         let error = error.map(|error| error_code(error, self.options.format));

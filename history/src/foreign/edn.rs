@@ -86,6 +86,7 @@ impl<'a> Reader<'a> {
                 format!("values are nested deeper than {MAX_DEPTH}"),
             ));
         }
+
         // The length limit applies to the outermost value, which begins at `self.start`.
         if self.depth == 0 {
             self.start = self.at;
@@ -93,6 +94,7 @@ impl<'a> Reader<'a> {
             let problem = format!("the operation is longer than {} MiB", LONGEST_LINE_BYTES >> 20);
             return Err(SyntaxError::new(self.start, problem));
         }
+
         self.depth += 1;
         let value = match self.skip_to_next()? {
             None => Err(SyntaxError::new(self.at, "the input ends where a value was expected")),

@@ -49,10 +49,12 @@ pub(super) fn read(
     let initial_assumed = is_set("initial-assumed");
     let left_out = is_set("cut");
     let has_only_completions = is_set("completions-only");
+
     // With the flags removed, the remaining settings are the header.
     let header: Header = serde_json::from_value(settings.into()).map_err(|error| {
         HistoryError::Event { line: 1, column: 1, problem: format!("in :harness, {error}") }
     })?;
+
     let mut events = Vec::new();
     let mut lines = Vec::new();
     jepsen::for_each_map(text, |map, line| {
@@ -63,6 +65,7 @@ pub(super) fn read(
         }
         Ok(())
     })?;
+
     let mut history = super::pair(header, events, order, &lines)?;
     history.workload_assumed = workload_assumed;
     history.initial_assumed = initial_assumed;
@@ -96,12 +99,14 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
     let RawEvent { index, time, process, kind, f, mut key, mut value, error, is_final, .. } =
         RawEvent::from_map(map, line)?;
     crate::normalize_numbers(&mut value);
+
     let missing = || "an exported operation needs :index, :time, :process and :f".to_owned();
     let process = match process {
         RecordedProcess::Client(number) => Process::Client(number),
         RecordedProcess::Nemesis => Process::Nemesis,
         RecordedProcess::Unnamed => return Err(missing()),
     };
+
     if has_pairs && process != Process::Nemesis {
         let Some([Value::String(name), inner]) = value.as_array_mut().map(Vec::as_mut_slice) else {
             return Err("each value of this export is a pair, [\"key\" value]".to_owned());
@@ -109,11 +114,13 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
         key = Some(std::mem::take(name));
         value = inner.take();
     }
+
     restore_marks(&mut value, &marks);
     // Restore the argument of a final read. An ok holds the answer instead.
     if is_final && kind != Kind::Ok {
         value = FINAL.into();
     }
+
     let (Some(index), Some(time), Some(f)) = (index, time, f) else { return Err(missing()) };
     Ok(Event { index, time, process, kind, f, key, value, node, error })
 }

@@ -24,6 +24,7 @@ pub(super) fn for_each_map(
     let mut reader = Reader::new(text.as_str(), 0);
     reader.marks_sets = text.marks_sets;
     let refuse = |syntax_error| text.refuse(syntax_error);
+
     let first = reader.skip_to_next().map_err(refuse)?;
     let closing_bracket = match first {
         Some(b'[') => Some(b']'),
@@ -33,6 +34,7 @@ pub(super) fn for_each_map(
     if let Some(close) = closing_bracket {
         list(&mut reader, close, text, &mut handle)?;
     }
+
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
         if matches!(byte, b'[' | b'(') {
             let problem = "expected one operation after another, or one vector or list of them";

@@ -32,31 +32,39 @@ pub(in crate::engine) async fn stop(
     write_clients(run);
     warn_of_failing_probe(run);
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
+
     run.observer.stop();
     run.nemesis_hooks.groups.stop();
     let noted = finish_limits(run).await;
+    // A failure to stop is returned only after the nodes' files and assertions have been collected.
     let stopped = run.deployment.stop(grace).await;
     super::judge::fetch(run, FileKind::Other).await;
     run.collector.finish();
     drop(run.stamper.take());
     let stopped = stopped.map_err(Failure::from)?;
+
     write_hosts(run)?;
     drop(run.companion.take());
     run.deployment.stop_warnings().into_iter().for_each(|warning| run.warn(warning));
+
     if !stopped.forced.is_empty() {
         let nodes: Vec<String> = stopped.forced.iter().map(NodeId::to_string).collect();
         let were = if nodes.len() == 1 { "was" } else { "were" };
         run.warn(format!("{} did not stop when asked to and {were} killed", nodes.join(" ")));
     }
+
     let growth = run.sampler.as_ref().map(|sampler| sampler.finish()).unwrap_or_default();
     if let Err(error) = records::growth::write(run.folder, growth) {
         run.warn(error.to_string());
     }
+
     write_panics(run);
     run.deployment.wrapper_warnings().into_iter().for_each(|warning| run.warn(warning));
     write_protocol_reports(run);
     write_marks(run);
     warn_of_unused_links(run).await;
+
+    // A failure to finish the limits has waited until here, so that all other records are written.
     noted.and(write_network(run))
 }
 
@@ -183,8 +191,10 @@ fn write_panics(run: &RunContext<'_>) {
         if exits.iter().any(|exit| exit.node == panic.node && reports_it(exit)) {
             ended.insert(panic.node);
         }
+        // Once a node's exit has been reached, its later panics are dropped too.
         !ended.contains(&panic.node)
     });
+
     for of_node in panics.chunk_by(|a, b| a.node == b.node) {
         let node = of_node[0].node;
         let log = run.folder.logs().into_iter().find(|log| log.name == node.to_string());

@@ -59,6 +59,7 @@ pub(in crate::engine) async fn work(
         // The work then ends at once.
         () = interrupted => Vec::new(),
     };
+
     run.enter(Phase::Work);
     if run.deployment.tested_system().profile().clients.detects_repeats {
         run.notes.begin_repeats(never_repeated(run));
@@ -67,12 +68,14 @@ pub(in crate::engine) async fn work(
         run.warn(SLOWER_TIMERS.to_owned());
     }
     run.emit(Event::Working { faults: run.plan.faults.clone() });
+
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
     let is_rate_lowered = settle_rate(run, pace).await?;
     let start = Instant::now();
     let mut nemesis = spawn_nemesis(run, moments, is_rate_lowered, &stopped);
     let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
+
     stop.send_replace(true);
     drivers.end_work();
     run.notes.end_repeats();
@@ -88,15 +91,19 @@ pub(in crate::engine) async fn work(
     if ending == EndReason::Interrupted {
         run.emit(Event::Stopping);
     }
+
+    // A run that stopped on a failed key is treated as a wrong answer, which has its own limit for healing.
     let has_failed_key = run.nemesis_hooks.inquirer().is_some_and(|asker| asker.has_failed_key());
     if ending == EndReason::Violated && has_failed_key {
         ending = EndReason::WrongAnswer;
     }
+
     let limit = match ending {
         EndReason::Complete => heal_limit(run),
         EndReason::WrongAnswer => INQUIRY_HEAL_LIMIT,
         _ => EARLY_HEAL_LIMIT,
     };
+
     let interrupted = run.signals.reached(1);
     let played = tokio::select! {
         played = tokio::time::timeout(limit, &mut nemesis) => played,
@@ -115,6 +122,7 @@ pub(in crate::engine) async fn work(
     if played.is_err() {
         nemesis.abort();
     }
+
     if ending == EndReason::Complete {
         let interrupted = run.signals.reached(1);
         tokio::select! {
@@ -128,6 +136,7 @@ pub(in crate::engine) async fn work(
         // Outstanding operations stay open in the history, so their outcomes are unknown.
         workers.abort_all();
     }
+
     // The receipts reveal a nemesis that finished late, but only this error reveals a panic.
     let played = played
         .ok()
@@ -171,14 +180,17 @@ fn spawn_workers(
     let plan = run.plan;
     let mut workers: JoinSet<_> =
         ready.into_iter().map(|worker| worker.run(stopped.clone())).collect();
+
     if let Some(inspector) = run.nemesis_hooks.inspector() {
         for node in run.deployment.serving(run.nodes.clone()) {
             workers.spawn(Arc::clone(&inspector).read_at(node, stopped.clone()));
         }
     }
+
     if let Some(inquirer) = run.nemesis_hooks.inquirer() {
         workers.spawn(inquirer.run(stopped.clone()));
     }
+
     if let Some(limit) = plan.failover_limit()
         && run.workload.is_key_value()
         && plan.functions(run.workload).contains(&"write")
@@ -199,11 +211,13 @@ fn spawn_workers(
             ));
         }
     }
+
     if plan.has_brief_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
         let repeats_values = plan.workload == "register" && plan.consistency.is_none();
         workers.spawn(handover::follow(context, repeats_values, run.view.watch(), stopped.clone()));
     }
+
     if plan.has_brief_rounds()
         && plan.pacing.strikes_moments
         && run.workload.functions().contains(&"renew")
@@ -226,11 +240,13 @@ fn spawn_nemesis(
     let rounds = run.plan.rounds.clone();
     let repeats = run.plan.repeat_ineffective;
     let budget = run.plan.fault_budget;
+
     let mut playback = run.plan.playback();
     let settings = run.plan.schedule_settings();
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
     playback.keeps_rate |= is_rate_lowered;
     playback.has_leases = run.workload.functions().contains(&"renew");
+
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
         .with_quiet(run.collector.quiet.flag())
@@ -240,6 +256,7 @@ fn spawn_nemesis(
     let has_rounds = extension::has_rounds(run.plan);
     let mut stopped = stopped.clone();
     let wait = extension::schedule_wait(run.plan);
+
     tokio::spawn(run.plan.system().own_classes().scope(async move {
         tokio::select! {
             biased;
@@ -250,6 +267,7 @@ fn spawn_nemesis(
             // An error means that the sender was dropped, which happens only when the run has ended.
             let _ = stopped.wait_for(|stopped| *stopped).await;
         };
+
         let played = if has_rounds {
             let takeover = |node| hooks.await_takeover(node);
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, stop).await
@@ -258,6 +276,7 @@ fn spawn_nemesis(
         } else {
             Nemesis::play(&schedule, &environment, stop).await
         };
+
         hooks.activity.send_replace(Activity::Ended);
         played
     }))
@@ -280,6 +299,7 @@ async fn await_end(
     let watch_history = fail_fast::watch(recorder, run.workload, run.header.clone());
     let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
     let mut watch_raft = std::pin::pin!(run.raft.violation());
+
     let fail_fast = run.options.fail_fast;
     let mut watches_history = fail_fast && run.load.has_history();
     let can_ask = run.nemesis_hooks.inquirer().is_some();
@@ -287,12 +307,14 @@ async fn await_end(
     let leak = run.audits.leak();
     let not_a_client = run.notes.not_a_client();
     tokio::pin!(end, interrupted, watch_nodes, watch_history, leak, not_a_client, broken_assertion);
+
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     // Without this, the first tick would come at once.
     checks.reset();
     let mut leadership = LeadershipWatch::default();
     let mut standstill = DeadClusterWatch::default();
+
     loop {
         tokio::select! {
             biased;

@@ -82,6 +82,7 @@ impl AssertionCollector {
             has_violation: watch::Sender::new(false),
             is_set_up: watch::Sender::new(false),
         };
+
         let state = Arc::new(Mutex::new(CollectorState { files: BTreeMap::new(), output }));
         let followed = Arc::clone(&state);
         let follow = move |mut watch: FileWatch| {
@@ -90,6 +91,8 @@ impl AssertionCollector {
                 followed.lock().read();
             }
         };
+
+        // In simulated time, no thread reads in the background.
         let reader =
             if is_real { Some(FileWatch::new(PAUSE).spawn("assertions", follow)?) } else { None };
         Ok(Arc::new(Self { state, quiet, library: LibraryWatch::start(), reader }))
@@ -185,6 +188,7 @@ impl Output {
         if line.len() > LINE_LIMIT_BYTES {
             return self.add_gap(source, "it wrote a line of more than 1 MiB".to_owned());
         }
+
         let assertion = match sdk::parse(line, self.recorder.secrets()) {
             Ok(Line::Assertion(assertion)) => assertion,
             Ok(Line::SetupComplete) => return self.is_set_up.send_modify(|is_set| *is_set = true),

@@ -100,15 +100,18 @@ impl Lane {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
+
             // A serial driver excludes all other drivers, while parallel ones share the lock. The pair holds either guard.
             let _turn = match program.role {
                 ProgramRole::SerialDriver => (Some(self.turn.write().await), None),
                 ProgramRole::ParallelDriver => (None, Some(self.turn.read().await)),
                 _ => (None, None),
             };
+            // The work may have ended during the wait for the turn.
             if *self.stage.borrow() != Stage::Working {
                 break;
             }
+
             // An error means that the run has ended.
             let is_over =
                 async { drop(self.stage.wait_for(|stage| *stage == Stage::Stopping).await) };

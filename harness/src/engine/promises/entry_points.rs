@@ -53,6 +53,7 @@ impl EntryPoints {
         let mut began: BTreeMap<String, Option<Nanos>> = BTreeMap::new();
         let mut is_over = std::pin::pin!(is_over);
         let mut is_last_poll = false;
+
         loop {
             for entry_point in self.all() {
                 let now = self.recorder.now();
@@ -61,12 +62,14 @@ impl EntryPoints {
                     // A container that runs again after its recorded end has been restarted.
                     since.get_or_insert(now);
                 }
+                // `take` leaves `None`, so each execution is recorded only once.
                 if (is_last_poll || entry_point.exit.is_some())
                     && let Some(began) = since.take()
                 {
                     self.record(entry_point, began);
                 }
             }
+
             if is_last_poll {
                 return;
             }

@@ -114,13 +114,16 @@ impl Runner {
         command.env.extend(self.environment.iter().cloned());
         command.env.push(("HARNESS_EXECUTION".to_owned(), number.to_string()));
         let (command, files) = location.prepare(command, number)?;
+
         files.iter().for_each(|file| self.collector.watch(file.clone(), source.clone()));
         let output = command.attempt_logged(is_over, &|bytes| self.log(program, number, bytes));
         let has_started = location.finish(number, output.is_cancelled());
         let ending = ending(&output, has_started);
+
         let is_whole = !is_cut_short(&ending, program.service.is_some());
         files.iter().for_each(|file| self.collector.finish_program(file, is_whole));
         location.remove_folder(number);
+
         let has_asked_for_quiet = self.collector.quiet.take_asker(number);
         if has_asked_for_quiet {
             self.askers.lock().insert(program.name.clone());

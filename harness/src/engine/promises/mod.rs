@@ -219,6 +219,8 @@ pub(super) async fn workload(
         }
         (None, None) => (format!("{TEMPLATES}/* of any container"), files_in_services(run).await),
     };
+
+    // Without a template, the entry point of a container can be the workload.
     let is_in_containers = files.iter().any(|file| file.service.is_some());
     let containers = entry_points(run);
     let may_be_workload =
@@ -228,6 +230,7 @@ pub(super) async fn workload(
         await_setup(run, limit, containers.at_work()).await?;
         return Ok(Vec::new());
     }
+
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {
         Failure::usage(format!("workload `{PROGRAMS}` finds no test template to run in {place}: {why}"))
             .hint("`harness help assertions` says how to name programs, and `harness help compose` how to add a client")

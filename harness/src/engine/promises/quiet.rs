@@ -115,9 +115,12 @@ mod tests {
             *counted.lock() += 1;
             false
         });
+
         tokio::time::sleep(RESUME_LIMIT).await;
         assert_eq!(*looks.lock(), 1);
+
         periods.request(PathBuf::new(), RESUME_LIMIT, None);
+        // The period lasts for `RESUME_LIMIT`, so the first look falls inside it and the second after it.
         for is_quiet in [true, false] {
             tokio::time::sleep(RESUME_LIMIT * 2 / 3).await;
             assert_eq!(*periods.flag().borrow(), is_quiet);
@@ -131,14 +134,17 @@ mod tests {
         let ticket = folder.path().join("ticket");
         let start = Instant::now();
         let flag = periods.flag();
+        // Returns whether faults are held back, whether the ticket still exists, and whether faults have resumed.
         let step = |second, has_faults| {
             periods.step(start + Duration::from_secs(second), has_faults);
             (*flag.borrow(), ticket.exists(), periods.have_faults_resumed())
         };
+
         std::fs::write(&ticket, "").unwrap();
         periods.request(ticket.clone(), Duration::from_secs(5), Some(7));
         assert_eq!([step(0, false), step(1, true)], [(true, true, false); 2]);
         assert_eq!(step(2, false), (true, false, false));
+
         periods.request(ticket.clone(), Duration::from_secs(1), None);
         assert_eq!([step(3, false), step(6, false)], [(true, false, false); 2]);
         assert_eq!([step(7, false), step(8, true)], [(false, false, false), (false, false, true)]);

@@ -15,12 +15,14 @@ pub(super) fn repaired(line: &[u8]) -> String {
     if !rest.starts_with('{') {
         return text;
     }
+
     while let Some(first) = rest.chars().next() {
         let (token, length) = match first {
             '"' => string(rest),
             _ if is_in_word(first) => word(rest),
             _ => (first.to_string(), first.len_utf8()),
         };
+
         let opens = matches!(first, '{' | '[');
         let closes = matches!(first, '}' | ']');
         if opens {
@@ -35,6 +37,7 @@ pub(super) fn repaired(line: &[u8]) -> String {
         if closes {
             depth = depth.saturating_sub(1);
         }
+
         rest = &rest[length..];
     }
     text
@@ -105,23 +108,29 @@ mod tests {
     #[test]
     fn values_that_the_parser_refuses_are_kept_as_text() {
         for (value, expected) in [
+            // Numbers that JSON cannot hold become strings.
             (
                 &b"[NaN,-Infinity,-nan,inf,1e999,-1.5,null]"[..],
                 r#"["NaN","-Infinity","-nan","inf","1e999",-1.5,null]"#,
             ),
+            // Unpaired surrogates are replaced, and a pair is kept.
             (br#""\udcff \ud83d\ude00 \ud83d\n \\udcff \"NaN""#, r#""� 😀 �\n \\udcff \"NaN""#),
+            // A backslash that begins no valid escape is kept as text.
             (br#""C:\xd800 \added""#, r#""C:\\xd800 \\added""#),
+            // Invalid UTF-8 is replaced, and a raw tab is escaped.
             (b"\"\xff\t\\x\"", r#""�\t\\x""#),
         ] {
             let line = ["\u{feff}{\"a\":".as_bytes(), value, b"}"].concat();
             assert_eq!(parsed(&line).as_deref(), Some(expected));
         }
+
         let deep = format!(r#"{{"b":{}{},"a":1}}"#, "[".repeat(500), "]".repeat(500));
         assert_eq!(parsed(deep.as_bytes()).as_deref(), Some("1"));
     }
 
     #[test]
     fn a_line_of_another_shape_stays_wrong() {
+        // No object, an unclosed string, a brace too many, and a line that ends inside an escape.
         for line in ["word", r#"{"a":"torn"#, r#"{"a":1}}"#, r#"{"a":"\"#] {
             assert_eq!(parsed(line.as_bytes()), None, "{line}");
         }

@@ -86,11 +86,13 @@ fn to_assertion(fields: &Fields, secrets: &Secrets) -> Result<Assertion, String>
         ("reachability", false) => (AssertionKind::Unreachable, Some(false)),
         _ => return Err("`assert_type` is not always, sometimes or reachability".to_owned()),
     };
+
     // A line with `hit: false` only declares the assertion, and has no result.
     let holds = match fields.hit {
         Some(false) => None,
         _ => Some(holds.ok_or("missing field `condition`")?),
     };
+
     let is_empty = fields.details.is_null() || fields.details == serde_json::json!({});
     Ok(Assertion {
         id: cut(fields.id.as_ref().unwrap_or(&fields.message)),
@@ -147,9 +149,11 @@ mod tests {
     fn each_kind_is_told_by_its_type_and_by_whether_it_must_be_hit() {
         for (kind, must_hit, hit, condition, expected) in [
             ("always", true, true, false, (AssertionKind::Always, Some(false))),
+            // A line that was not hit only declares the assertion.
             ("always", true, false, false, (AssertionKind::Always, None)),
             ("always", false, true, true, (AssertionKind::AlwaysOrUnreachable, Some(true))),
             ("sometimes", true, true, false, (AssertionKind::Sometimes, Some(false))),
+            // For reachability, the condition is ignored: only the hit counts.
             ("reachability", true, true, false, (AssertionKind::Reachable, Some(true))),
             ("reachability", false, true, true, (AssertionKind::Unreachable, Some(false))),
             ("reachability", false, false, false, (AssertionKind::Unreachable, None)),

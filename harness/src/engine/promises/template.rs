@@ -99,16 +99,19 @@ pub(super) fn choose(
         let prefixes = PREFIXES.iter().filter(|(_, role)| role.works()).map(|(prefix, _)| *prefix);
         return Err(format!("no file's name begins with {}", Vec::from_iter(prefixes).join(", ")));
     };
+
     let mut take = |roles: &[ProgramRole]| -> Vec<Program> {
         programs.extract_if(.., |program| roles.contains(&program.role)).collect()
     };
     let first = pick(take(&[ProgramRole::First]), rng);
+
     // A singleton driver runs alone, and all other drivers run as one set.
     let mut driver_sets: Vec<Vec<Program>> =
         take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
     driver_sets.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
     driver_sets.retain(|drivers| !drivers.is_empty());
     let drivers = pick(driver_sets, rng).unwrap_or_default();
+
     let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
     // Only the `anytime_` programs have not been taken out.
     programs.extend(first);
@@ -170,6 +173,8 @@ mod tests {
         let listing = "x/a/first_1 x/a/first_2 x/a/parallel_driver_p x/a/serial_driver_s x/a/singleton_driver_o \
                        x/a/finally_f -/a/helper_h x/helper_d/anytime_d x/b/anytime_b x/c/finally_alone";
         let all: BTreeSet<String> = (0..60).map(|seed| chosen(listing, seed).unwrap()).collect();
+
+        // Template `c` has no driver, and helpers never run. In `a`, the singleton excludes the other drivers.
         let expected = [
             "anytime_b",
             "first_1 parallel_driver_p serial_driver_s finally_f",

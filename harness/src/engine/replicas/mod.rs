@@ -150,6 +150,7 @@ pub(super) async fn observe(
     let mut answers = ask(nodes, ids).await;
     let start = Instant::now();
     let target = states(&answers).map(|(_, state)| state.index).max().unwrap_or(0);
+
     loop {
         let has_digests = states(&answers).next().is_some();
         let is_unsupported = !has_digests && answers.values().any(|answer| *answer == Ok(None));
@@ -159,6 +160,7 @@ pub(super) async fn observe(
         if are_comparable(&answers) {
             return observations(answers);
         }
+
         let behind = if is_late.is_some() { nodes_behind(&answers, target) } else { Vec::new() };
         let waited = start.elapsed();
         let gives_up = match &is_late {
@@ -168,6 +170,7 @@ pub(super) async fn observe(
         if gives_up {
             return [observations(answers), behind].concat();
         }
+
         tokio::time::sleep(PAUSE).await;
         answers = ask(nodes, ids).await;
     }
@@ -238,14 +241,17 @@ fn observations(answers: BTreeMap<NodeId, DigestAnswer>) -> Vec<Observed> {
         let errors = errors.collect::<Vec<_>>().join(", ");
         return vec![Observed::Note { text: format!("the states were not compared: {errors}") }];
     }
+
     let keys = differing_keys(&answers);
     // A node may be unable to digest a part, such as a history that it has compacted.
     let parts = Vec::from_iter(states(&answers).map(|(_, state)| state.digests.clone()));
+
     let observation = |(node, answer): (NodeId, DigestAnswer)| match answer {
         Ok(None) => Observed::ReplicaUnknown { node, text: "it gave no digest".to_owned() },
         Err(text) => Observed::ReplicaUnknown { node, text },
         Ok(Some(ReplicaState { index, mut digests, content })) => {
             digests.retain(|part, _| parts.iter().all(|other| other.contains_key(part)));
+            // A node that sent no content has no values to show.
             let keys = if content.is_some() { keys.get(&index) } else { None };
             let values = content.unwrap_or_default();
             let with_value = |key: &String| (key.clone(), values.get(key).cloned());

@@ -44,7 +44,9 @@ fn schedule(step: &str) -> String {
 fn a_script_must_fit_the_offer() {
     for (step, exit) in [
         (r#"{"name":"set","args":{"to":9}}"#, Exit::Valid),
+        // `set` has no argument `too`.
         (r#"{"name":"set","args":{"too":1}}"#, Exit::Usage),
+        // `get` is not offered.
         (r#"{"name":"get"}"#, Exit::Usage),
         ("", Exit::Usage),
     ] {

@@ -8,8 +8,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 #[test]
 fn one_report_of_corruption_fails_a_run_and_an_internal_error_warns() {
     for (error, exit, kinds) in [
+        // PostgreSQL's `data_corrupted`, and its counterpart in gRPC.
         ("XX001: missing chunk", Exit::Invalid, &["reported-corruption"][..]),
         ("status-DATA_LOSS", Exit::Invalid, &["reported-corruption"]),
+        // PostgreSQL's `internal_error` does not say that data is damaged.
         ("XX000: no such tuple", Exit::Valid, &[]),
     ] {
         let calls = AtomicU32::new(0);

@@ -49,6 +49,7 @@ fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
 
 #[test]
 fn a_model_that_allows_lost_writes_tests_no_durability() {
+    // Of these two models, only `pram` allows a write to be lost.
     for (model, tested) in [("causal", "crash"), ("pram", "untested")] {
         let flags = format!("--faults kill --min-time 9s --consistency {model}");
         let run = Simulation::of_file("durable = true").run(&flags);

@@ -24,23 +24,28 @@ fn damaged_forms(text: &str, random: &mut Random) -> Vec<(String, Option<Vec<u8>
     let line_start = |place: usize| {
         text.as_bytes()[..place].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)
     };
+
+    // Cut everything, the last line, and at random places both inside a line and at its start.
     let mut lengths = vec![0, line_start(text.len().saturating_sub(1))];
     for _ in 0..CUTS {
         let place = random.below(text.len().max(1) as u64) as usize;
         lengths.extend([place, line_start(place)]);
     }
+
     let mut forms = vec![("missing".to_owned(), None)];
     forms.extend(
         lengths
             .into_iter()
             .map(|length| (format!("cut at {length}"), Some(text.as_bytes()[..length].to_vec()))),
     );
+
     for _ in 0..CUTS.min(text.len()) {
         let place = random.below(text.len() as u64) as usize;
         let mut bytes = text.as_bytes().to_vec();
         bytes[place] = 0;
         forms.push((format!("with a zero at {place}"), Some(bytes)));
     }
+
     // The first number in a record is its version.
     if let Some(version) = text.find(|character: char| character.is_ascii_digit()) {
         let later = format!("{}9{}", &text[..version], &text[version..]);

@@ -29,6 +29,7 @@ fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition>
     let (subject, peers) = words.split_once(" cut off from ").unwrap_or((words, ""));
     let at_start = run.trace.during(from - ROUNDING, from + ROUNDING).concat();
     let each = |condition: fn(NodeId) -> Condition| nodes(subject).into_iter().map(condition);
+
     if words.contains("killed") || words.contains("told to stop") {
         // A node may run in between, as in a crash loop.
         let at_end = run.trace.during(to - READY_POLL, to).concat();
@@ -36,6 +37,7 @@ fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition>
         assert!(each(Condition::Down).any(|down| at_end.contains(&down)), "{words}: {to}");
         return each(Condition::Down).collect();
     }
+
     let mut said = Vec::from_iter(match words {
         _ if words.contains("paused") => each(Condition::Paused),
         _ if words.starts_with("slow") => each(Condition::Slow),
@@ -45,6 +47,7 @@ fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition>
         said.extend(nodes(subject).into_iter().map(|node| Condition::Held(node, peer)));
         said.push(Condition::CutOff(peer));
     }
+
     let periods = run.trace.during(from + ROUNDING, to - ROUNDING);
     for actual in periods.iter().chain([&at_start]) {
         assert!(said.iter().all(|claim| actual.contains(claim)), "{words}: {from}–{to} {actual:?}");
@@ -64,9 +67,12 @@ static CLAUSE: LazyLock<Regex> = LazyLock::new(|| {
 fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
     let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
     let (planted, cause) = run.trace.cause.unwrap();
+
+    // Every period that the line mentions must be a clause that this test can parse.
     let periods = line.matches("before the failure").count()
         + line.matches("before the loss first showed").count();
     assert_eq!(CLAUSE.find_iter(line).count(), periods, "{line}");
+
     let mut is_named = false;
     for parts in CLAUSE.captures_iter(line) {
         let time = |group| match parts.get(group).and_then(|ago| ago.as_str().split_once(' ')) {
@@ -74,6 +80,7 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
             Some((number, "ms")) => failed - number.parse::<f64>().unwrap() / 1e3,
             _ => failed,
         };
+
         let mut claims = vec![(parts[1].trim().to_owned(), time(3))];
         if parts.get(4).is_some() {
             claims.push((parts[1].replace("paused", "cut off"), time(5)));
@@ -83,6 +90,8 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
             is_named |= verify(run, &words, time(2), end).contains(&cause) && is_timely;
         }
     }
+
+    // A line that blames no fault is true only if no fault was in effect when the failure first showed.
     if line.starts_with("None") {
         let first_sign = reader::verdicts::failures::failures(run.verdict())[0].time.unwrap();
         let seen_wrong = first_sign.as_seconds().min(failed);
@@ -151,6 +160,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
     // The test demands 90 %, and it takes many runs to measure such a share.
     let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "100..199".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
+
     let mut named = Vec::new();
     let mut all_counts: [BugCounts; Bug::ALL.len()] = Default::default();
     for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
@@ -163,11 +173,13 @@ fn explanations_are_true_and_name_the_planted_cause() {
         // Only the plan of a whole minute has themes.
         let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
         let run = system.run(&format!("{FLAGS} --seed {seed}"));
+
         let counts = &mut all_counts[seed % Bug::ALL.len()];
         counts.runs += 1;
         if run.result.as_ref().unwrap().exit != Exit::Invalid {
             continue;
         }
+
         let origins = run.verdict().checks.iter().filter_map(|check| check.facts.get("origin"));
         let line: String = origins.filter_map(|origin| origin["fault"].as_str()).collect();
         verify_report(&run);
@@ -178,6 +190,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
             "{bug:?} {kinds:?}, named: {is_named}, seed {seed}: {line:?} {:?}",
             run.trace.cause
         );
+
         named.push(is_named);
         counts.found += 1;
         counts.named += usize::from(is_named);
@@ -187,6 +200,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
             counts.misnamed += usize::from(true_kind(bug).is_some_and(|kind| kinds != [&kind]));
         }
     }
+
     for (bug, counts) in Bug::ALL.iter().zip(&all_counts) {
         eprintln!("{bug:?}: {counts:?}");
     }
@@ -198,6 +212,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
         assert_eq!(counts.misnamed, 0, "{bug:?}: {counts:?}");
         assert!(counts.undecided * 10 <= counts.runs, "{bug:?}: {counts:?}");
     }
+
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
 }

@@ -28,11 +28,14 @@ fn after_each_recovery_resting_keys_are_read_through_every_node() {
     let run = Simulation::default().run(&format!("{FLAGS} --seed 1")).expect(Exit::Valid);
     let inquiries = inquiries(&run);
     assert!(inquiries.len() >= 5, "{inquiries:?}");
+
     let history = run.lines("history.jsonl");
     let mut changes = BTreeMap::<&str, usize>::new();
     for event in history.iter().filter(|event| event["type"] == "invoke" && event["f"] != "read") {
         *changes.entry(event["key"].as_str().unwrap()).or_default() += 1;
     }
+
+    // The last inquiry follows the work, so it is left out.
     let mut asked_in_work = BTreeSet::new();
     for period in &inquiries[..inquiries.len() - 1] {
         let mut readers = BTreeMap::<&str, BTreeSet<&str>>::new();
@@ -45,6 +48,7 @@ fn after_each_recovery_resting_keys_are_read_through_every_node() {
                 readers.entry(key).or_default().insert(event["node"].as_str().unwrap_or_default());
             }
         }
+        // A resting key was changed once, and must be read through all three nodes.
         readers.retain(|key, nodes| nodes.len() >= 3 && changes.get(key) == Some(&1));
         asked_in_work.extend(readers.into_keys());
     }
@@ -54,8 +58,10 @@ fn after_each_recovery_resting_keys_are_read_through_every_node() {
 #[test]
 fn a_loss_is_told_from_the_stale_reads_around_it() {
     for (seed, loses, is_brief, expected) in [
+        // No data is lost, whether the run ends at its first violation or not.
         (1, false, false, "stale-read"),
         (2, false, true, "stale-read"),
+        // The cluster also loses its data after 5 s.
         (3, true, false, "lost-write stale-read"),
         (4, true, false, "lost-write stale-read"),
     ] {
@@ -111,6 +117,7 @@ fn a_key_is_not_written_after_a_wrong_answer() {
         .at(Duration::from_secs(3), |nodes| nodes.set_lagging(NodeId(2), true))
         .replying(|_| Reply::Stale);
     let run = system.run("--keys 1+ --faults none --time 8s --seed 1").expect(Exit::Invalid);
+
     let history = run.lines("history.jsonl");
     let violations = &run.check("linearizable").violations;
     assert!(violations.len() > 3);

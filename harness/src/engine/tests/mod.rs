@@ -46,22 +46,28 @@ impl KvClient for Scripted {
         Box::pin(async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
             match (node, operation) {
+                // n1 serves.
                 (Some(NodeId(1)), KvOperation::Read { .. }) => Ok(KvAnswer::Value(None)),
                 (Some(NodeId(1)), _) => Ok(KvAnswer::Done),
+                // n2 knows no leader.
                 (Some(NodeId(2)), _) => Err(ClientError {
                     class: ErrorClass::Definite,
                     code: "no-leader",
                     message: String::new(),
                 }),
+                // n4 redirects to the leader.
                 (Some(NodeId(4)), _) => Err(ClientError::definite("not-leader", "")),
+                // n6 redirects, and leaves the outcome unknown.
                 (Some(NodeId(6)), _) => Err(ClientError {
                     class: ErrorClass::Indefinite,
                     code: records::recovery::UNKNOWN_REDIRECT,
                     message: String::new(),
                 }),
+                // n5 begins to serve after half of the limit.
                 (Some(NodeId(5)), _) if FIRST_CALL.with(|first| first.elapsed() > LIMIT / 2) => {
                     Ok(KvAnswer::Value(None))
                 }
+                // n3 never answers.
                 _ => std::future::pending().await,
             }
         })
@@ -100,9 +106,11 @@ async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
     let start = tokio::time::Instant::now();
     let workload = workloads::by_name("kv").unwrap();
     let settled = settle::settle(&context, workload, &nodes(), LIMIT).await.unwrap();
+
     assert_eq!(settled.late, [NodeId(2), NodeId(3)]);
     assert!(settled.first_ok.unwrap() < Duration::from_millis(10));
     assert!(start.elapsed() >= LIMIT && start.elapsed() < LIMIT + Duration::from_secs(4));
+
     let events = context.recorder.events_from(0);
     let keys = events.iter().filter_map(|event| event.key.as_deref());
     assert!(keys.clone().all(|key| key.starts_with("recovery-n")), "{events:?}");
@@ -119,6 +127,7 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
     let read = final_reads::final_reads(&context, &nodes(), keys, LIMIT, None).await.unwrap();
     assert_eq!(read, final_reads::ReadCounts { ok: 20, asked: 60 });
     assert!(start.elapsed() < LIMIT + Duration::from_secs(4));
+
     let asked = context.recorder.events_from(0);
     let refused = asked.iter().filter(|e| e.error.as_deref() == Some("no-leader")).count();
     assert_eq!(refused, 60, "three attempts each");
@@ -126,6 +135,7 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn one_key_that_no_node_serves_is_read_for_the_whole_patience() {
+    // n2 and n3 serve nothing, so the patience is used up. n1 serves both keys, so nothing waits.
     for (nodes, rounds) in [([NodeId(2), NodeId(3)], 1), ([NodeId(1), NodeId(2)], 0)] {
         let context = context();
         let start = tokio::time::Instant::now();
@@ -146,6 +156,7 @@ async fn several_keys_that_are_served_late_are_all_read() {
 async fn a_key_whose_last_writes_failed_is_tried_again() {
     let context = context();
     let recorder = &context.recorder;
+    // `+` is a write that succeeded, and `-` one that failed. Only `stuck` ends with three failures.
     for (key, outcomes) in [("healed", "---+"), ("unlucky", "+--"), ("stuck", "+---")] {
         for outcome in outcomes.chars() {
             let write = Invocation::on_key("write", key, json!(1));
@@ -157,10 +168,12 @@ async fn a_key_whose_last_writes_failed_is_tried_again() {
             recorder.complete(open, &completion, None).unwrap();
         }
     }
+
     let before = recorder.events_from(0).len();
     let start = tokio::time::Instant::now();
     suspects::try_keys(&context, LIMIT, LIMIT).await.unwrap();
     assert!(start.elapsed().is_zero(), "no key has failed for that long");
+
     suspects::try_keys(&context, Duration::ZERO, LIMIT).await.unwrap();
     assert!(start.elapsed() >= LIMIT);
     assert!(recorder.events_from(before).iter().all(|event| event.key.as_deref() == Some("stuck")));
@@ -169,9 +182,13 @@ async fn a_key_whose_last_writes_failed_is_tried_again() {
 #[tokio::test(start_paused = true)]
 async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves() {
     for (may_redirect, nodes, late, asked) in [
+        // n1 serves, so the redirect of n4 counts. n2 only refuses.
         (true, &[1, 2, 4][..], &[2][..], 2),
+        // No other node serves.
         (true, &[4], &[4], 1),
+        // The system does not allow redirects.
         (false, &[1, 4], &[4], 2),
+        // n6 redirects with an unknown outcome, and the same rules apply.
         (true, &[1, 6], &[], 1),
         (true, &[6], &[6], 1),
     ] {
@@ -228,11 +245,14 @@ async fn after_a_signal_nobody_waits_long_for_the_last_look() {
     };
     let signal = |comes: Duration| tokio::time::sleep(comes);
     let second = Duration::from_secs(1);
+
+    // Without a signal, a slow audit is awaited. After a signal, only a quick one is.
     assert_eq!(unless_interrupted(audit(LIMIT), std::future::pending()).await, Some("seen"));
     assert_eq!(
         unless_interrupted(audit(EARLY_AUDIT_LIMIT / 2), signal(Duration::ZERO)).await,
         Some("seen")
     );
+
     let start = tokio::time::Instant::now();
     assert_eq!(unless_interrupted(audit(LIMIT), signal(second)).await, None);
     assert!(start.elapsed() < second + 2 * EARLY_AUDIT_LIMIT);

@@ -32,9 +32,11 @@ fn has_gone_on(run: &SimulatedRun) -> bool {
 #[test]
 fn a_limit_that_is_missed_between_two_faults_is_a_violation() {
     late_node(SECOND * 8).schedule(TWO_FAULTS).run("--time 28s").expect(Exit::Valid);
+
     let run = late_node(SECOND * 15).schedule(TWO_FAULTS).run("--time 28s").expect(Exit::Invalid);
     assert!(run.check("recovery").message.starts_with("no write through n3"));
     assert!(run.judge_again().checks.contains(run.check("recovery")));
+
     let fast = late_node(SECOND * 15).schedule(TWO_FAULTS).fail_fast().run("--time 28s");
     assert!(fast.expect(Exit::Invalid).took < SECOND * 16);
 }
@@ -48,6 +50,7 @@ fn no_round_repairs_a_node_that_is_late() {
 
 #[test]
 fn a_replica_must_catch_up_in_every_calm_period() {
+    // At 10 s, the replica catches up in time. At 20 s, it has lagged beyond the limit.
     for (until, code) in [(10, None), (20, Some("node-behind"))] {
         let run = Simulation::default()
             .schedule(TWO_FAULTS)
@@ -68,6 +71,7 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
             });
             slow.run(&format!("--faults partition,kill,pause --seed {seed} {time}"))
         };
+
         let exact = run("--time 4s");
         let open = run("--min-time 4s").expect(Exit::Valid);
         assert_eq!(exact.check("coverage").verdict, Verdict::Unknown);
@@ -80,6 +84,8 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
 fn without_flags_a_run_goes_on_only_if_it_must() {
     let run = Simulation::default().run("").expect(Exit::Valid);
     assert!(!has_gone_on(&run) && run.verdict().seconds.work < 31.5);
+
+    // The run goes on to see a delete succeed, but gives up if none ever does.
     for (first_delete, exit) in [(SECOND * 33, Exit::Valid), (Duration::MAX, Exit::Unknown)] {
         let system = Simulation::default().replying(move |call| match call.operation {
             KvOperation::Delete { .. } if call.since_heal < first_delete => Reply::Refuse("busy"),
@@ -116,6 +122,7 @@ fn a_stalled_cluster_ends_its_run_after_twice_its_limit() {
 
 #[test]
 fn a_lost_node_ends_the_run_unless_the_others_are_still_tested() {
+    // The run goes on only if it has other nodes, and no faults to inject.
     for (flags, ends_early) in [("pause", true), ("none --nodes 1", true), ("none", false)] {
         let system =
             Simulation::default().at(SECOND * 3, |cluster| cluster.crash(NodeId(1), "bug"));
@@ -151,6 +158,7 @@ fn a_function_that_fails_on_one_node_is_tried_for_the_whole_limit() {
 #[test]
 fn a_function_that_only_conflicts_is_tried_for_the_whole_limit() {
     let kill = "[[entry]]\nat = '3s'\nfault = 'kill'\ntarget = 'n3'\nfor = '1s'\n";
+    // An outage of 12 s ends within the limit of 15 s.
     for (outage, exit) in [(SECOND * 12, Exit::Valid), (Duration::MAX, Exit::Unknown)] {
         let system = Simulation::of_file("recovery_limit = '15s'").replying(move |call| {
             let is_cas = matches!(call.operation, KvOperation::Cas { .. });
@@ -220,6 +228,7 @@ fn in_a_silence_clients_are_replaced_and_keys_stay_bounded() {
 
 #[test]
 fn a_failover_may_take_nearly_the_whole_limit() {
+    // The first failover ends within the limit, and the second does not.
     for (seconds, code) in [(4, None), (9, Some("no-failover"))] {
         let run = Simulation::of_file(LIMIT)
             .at(Duration::ZERO, move |cluster| cluster.set_failover(SECOND * seconds))

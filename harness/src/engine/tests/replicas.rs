@@ -65,8 +65,10 @@ fn a_run_waits_for_a_node_to_rejoin_for_as_long_as_the_system_claims() {
             .at(SECOND * seconds, |cluster| cluster.set_candidate(NodeId(2), false))
             .run("--time 6s")
     };
+
     let claim = "recovery_limit = '10s'";
     assert_eq!(outside_until(claim, 12).expect(Exit::Valid).took.as_secs(), 12);
+    // Without a claimed limit, a node that stays outside breaks no promise.
     outside_until("", 99).expect(Exit::Unknown);
     let run = outside_until(claim, 99).expect(Exit::Invalid);
     assert!(run.check("recovery").message.starts_with("n2 did not rejoin within 10"));

@@ -72,6 +72,7 @@ fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
             let run = system().restarting_in(SECOND / 5).run(&flags).expect(Exit::Valid);
             (run.lines("history.jsonl"), run)
         };
+
         let [first, other] = [1, 2].map(|seed| {
             let once = history(seed);
             let again = history(seed);
@@ -103,6 +104,7 @@ fn stale_reads_and_lost_writes_end_a_run_that_fails_fast() {
 
 #[test]
 fn a_node_must_serve_within_the_limit_after_the_last_heal() {
+    // Only the first outage ends within the default limit.
     for (outage, verdict) in [(SECOND * 8, Verdict::Valid), (SECOND * 40, Verdict::Invalid)] {
         let system = Simulation::default().schedule(KILL).replying(move |call| {
             let is_down = call.node == N2 && call.heals == 1 && call.since_heal < outage;
@@ -156,10 +158,12 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
     let system = Simulation::of_file("").at(SECOND * 6, move |cluster| cluster.crash(N2, log));
     let run = system.fail_fast().run("--faults none --time 90s").expect(Exit::Invalid);
     assert_eq!(run.took.as_secs(), 6);
+
     let crashes = run.check("crashes");
     assert_eq!(crashes.verdict, Verdict::Invalid);
     let quote = "(exit code 1): ValueError: the log is damaged (node.py:7)";
     assert!(crashes.message.contains(quote), "{}", crashes.message);
+
     let shown = told(&run);
     assert_eq!(
         shown.matches("the log is damaged").count(),
@@ -191,6 +195,7 @@ fn a_client_may_refuse_what_its_system_does_not_support() {
         _ => Reply::Refuse("unsupported"),
     });
     let run = system.run("--clients 4 --rate 100 --time 4s --faults none").expect(Exit::Valid);
+
     let power = run.check("power");
     assert_eq!(power.verdict, Verdict::Valid);
     assert!(power.message.ends_with("no cas and no delete here"), "{power:?}");
@@ -206,10 +211,12 @@ fn the_second_signal_leaves_at_once() {
         let slow = Simulation::default().schedule(KILL).restarting_in(SECOND * 3);
         slow.at(SECOND, Cluster::interrupt)
     };
+
     let once = system().run("--time 60s").expect(Exit::Interrupted);
     assert!(once.events.contains(&(SECOND, Event::Stopping)));
     assert_eq!((once.took.as_secs(), once.check("linearizable").verdict), (3, Verdict::Valid));
     assert!(once.check("recovery").message.starts_with("the run was stopped early"));
+
     let twice = system().at(SECOND * 2, Cluster::interrupt).run("--time 60s");
     assert_eq!(twice.expect(Exit::Interrupted).took, SECOND * 2);
 }
@@ -219,6 +226,8 @@ fn a_short_spell_of_refusals_in_the_final_reads_does_not_spoil_a_pass() {
     let flags = "--nodes 1 --faults none --time 3s";
     let calls = |run: &SimulatedRun| run.lines("history.jsonl").len() / 2;
     let last = calls(&Simulation::of_file("").run(flags).expect(Exit::Valid));
+
+    // Refuse six calls, beginning with the last two of an undisturbed run.
     let count = std::sync::atomic::AtomicUsize::new(0);
     let refusing = Simulation::of_file("").replying(move |_| {
         let number = count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

@@ -51,6 +51,7 @@ fn a_schedule_with_times_waits_for_writes_unless_the_time_of_the_run_is_given() 
     let entry =
         |at| format!("[[entry]]\nat = '{at}'\nfault = 'pause'\ntarget = 'n2'\nfor = '50ms'\n");
     let schedule = entry("100ms") + &entry("2s");
+    // With `--min-time`, the schedule begins 3 s late, with the first write. With `--time`, it begins at once.
     for (flag, seconds) in [("--min-time 1s", [3, 5]), ("--time 5s", [0, 2])] {
         let run = slow_to_start(&schedule).run(&format!("{flag} --rate 200")).expect(Exit::Valid);
         let receipts = run.lines("faults.jsonl");
@@ -78,6 +79,7 @@ fn clients_rest_and_leave_out_operations_only_while_an_entry_lasts() {
     let entry = "[[entry]]\nat = '3s'\nfault = 'pause'\ntarget = 'n2'\nfor = '2s'\n\
         how.load = { rest_ms = 1000, weights = { write = 0 } }";
     let run = Simulation::default().schedule(entry).run("--time 9s --rate 200").expect(Exit::Valid);
+
     let events = run.lines("history.jsonl");
     let is_invoked = |f: &str, second: u64| {
         let middle_ms = second * 1000 + 250..second * 1000 + 950;
@@ -85,6 +87,8 @@ fn clients_rest_and_leave_out_operations_only_while_an_entry_lasts() {
         let mut times_ms = invoked.map(|event| event["time"].as_u64().unwrap() / 1_000_000);
         times_ms.any(|time| middle_ms.contains(&time))
     };
+
+    // The load begins with a rest in second 2. In second 3 the clients work without writes, then they rest again.
     let seconds = [1, 2, 3, 4, 6];
     assert_eq!(seconds.map(|second| is_invoked("read", second)), [true, false, true, false, true]);
     assert_eq!(
@@ -101,10 +105,12 @@ fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
         let flags = format!("--faults partition,kill,pause --time 3m --nodes {nodes} --clients 10");
         let run = system.run(&flags).expect(Exit::Valid);
         assert_eq!(run.check("coverage").facts["durability"] == "crash", is_durable);
+
         let receipts = run.lines("faults.jsonl");
         let speedups =
             receipts.iter().filter_map(|receipt| receipt["how"]["load"]["speedup"].as_u64());
         assert_eq!(speedups.max(), Some(1));
+
         let mut plan = run.plan.clone();
         plan.strikes = moments::read(&run.folder).unwrap().unwrap().strikes;
         assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()));

@@ -56,13 +56,16 @@ mod tests {
     #[test]
     fn processes_stay_with_their_nodes_only_if_their_order_is_judged() {
         for (workload, consistency, is_store, expected) in [
+            // These models promise something about the order within a process.
             ("append", Some("strong-session-serializable"), true, true),
             ("rw-register", Some("causal"), true, true),
             ("append", Some("read-your-writes"), false, true),
+            // These are judged by real time, or without regard to processes.
             ("append", Some("strict-serializable"), false, false),
             ("append", Some("linearizable"), false, false),
             ("append", Some("snapshot-isolation"), false, false),
             ("append", Some("consistent-view"), false, false),
+            // Without a named model, the workload and the system decide.
             ("append", None, false, true),
             ("append", None, true, false),
             ("causal", None, true, true),

@@ -24,6 +24,7 @@ pub(crate) async fn follow(
     let mut last = *leader.borrow();
     // The session that wrote through the latest leader. It becomes the stale session of the next change.
     let mut writer = None;
+
     loop {
         let is_newer = |new: &Option<Leader>| new.map(|new| new.term) > last.map(|old| old.term);
         let new = tokio::select! {
@@ -32,6 +33,7 @@ pub(crate) async fn follow(
             new = leader.wait_for(is_newer) => new.ok().and_then(|new| *new),
         };
         let Some(new) = new else { return Ok(()) };
+
         if let Some(old) = last.replace(new)
             && old.node != new.node
         {
@@ -39,6 +41,7 @@ pub(crate) async fn follow(
             if !repeats_values {
                 writer = None;
             }
+
             let stale = writer.take();
             let fresh = writer.insert(Session::open(context.clone(), Some(new.node)));
             let rewrite = write_stale_value(&context, new.node, old.term, stale);

@@ -70,8 +70,11 @@ impl Inspector {
         let recorder = &self.context.recorder;
         let mut session = Session::of(self.context.clone(), ClientRole::Reader(node));
         let mut last_read = Instant::now();
+
         while !*end.borrow() {
             session.ready().await;
+
+            // A read that is due comes first, and is made even while the clients rest.
             let now = recorder.now();
             let mut read = self.agenda.lock().due_read(node, now);
             if read.is_none() && !self.pace.is_resting() {
@@ -84,6 +87,7 @@ impl Inspector {
                 sleep(POLL).await;
                 continue;
             };
+
             if recorder.has_expired(read.disputed_for, self.limit) {
                 read.mark_final();
             }

@@ -89,6 +89,7 @@ impl Worker {
     ) -> Result<(), RecordError> {
         let caller = Caller { worker: self.number, reads_only: self.role.reads_only() };
         let mut pause = FIRST_PAUSE_AFTER_FAIL;
+
         loop {
             let turn = async {
                 // A worker takes a start time only when it can keep it, so that the others keep up the rate.
@@ -100,11 +101,13 @@ impl Worker {
                 _ = end.wait_for(|ended| *ended) => break,
                 () = turn => {}
             }
+
             self.generator().emphasize(self.pace.emphasis());
             self.generator().scale_weights(self.pace.weight_factors());
             let invocation = self.generator().next(&caller);
             let completion = self.pace.under_load(session.perform(&invocation)).await?;
             self.generator().complete(&caller, &invocation, &completion);
+
             if leader_search::refusal(&completion).is_some() {
                 let rest = self.rest_after(&session, &completion);
                 tokio::time::sleep(pause.max(rest)).await;
@@ -113,6 +116,7 @@ impl Worker {
                 pause = FIRST_PAUSE_AFTER_FAIL;
             }
         }
+
         // After the work, every function that has failed must be drawn again.
         self.generator().scale_weights(WeightFactors::default());
         Ok(())

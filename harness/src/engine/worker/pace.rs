@@ -214,6 +214,8 @@ mod tests {
         let pace = pace(500.0).in_bursts();
         let start = Instant::now();
         let mut times: Vec<Duration> = (0..10_000).map(|_| pace.take(start) - start).collect();
+
+        // 10,000 operations at 500 a second take 20 s.
         assert!((18..22).contains(&times[9_999].as_secs()), "{:?}", times[9_999]);
         times.dedup();
         assert!((2_300..2_700).contains(&times.len()), "{}", times.len());

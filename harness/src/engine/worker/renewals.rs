@@ -31,6 +31,7 @@ pub(crate) async fn race_expiries(
     let mut lease = None;
     // A system may round the TTL up, so the steps are large until the first refusal.
     let mut step = TTL / 4;
+
     while timeout(pause, end.wait_for(|ended| *ended)).await.is_err() {
         if let Some(id) = lease.take() {
             let renew = Invocation { f: "renew", key: None, value: json!({ "lease": id }) };
@@ -39,6 +40,7 @@ pub(crate) async fn race_expiries(
                     // The second renewal shows whether the lease still exists.
                     session.perform(&renew).await?;
                     lease = Some(id);
+                    // The renewal was in time, so the next one comes later.
                     pause += step;
                 }
                 Completion::Ok(_) => {
@@ -49,6 +51,7 @@ pub(crate) async fn race_expiries(
                 _ => {}
             }
         }
+
         if lease.is_none()
             && let Completion::Ok(id) = session.perform(&grant).await?
         {

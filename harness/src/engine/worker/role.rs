@@ -105,12 +105,14 @@ mod tests {
             let single = (0..total).filter(|number| makes_single_attempts(clients, *number));
             assert_eq!(single.count(), clients.single_attempt, "{clients:?}");
         }
+
         let usual = ClientCounts::divide(10, 5);
         let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let single = |(number, _): &(usize, ClientRole)| makes_single_attempts(usual, *number);
         let roles = roles(usual, &nodes).into_iter().enumerate().filter(single);
         let roles: Vec<ClientRole> = roles.map(|(_, role)| role).collect();
         assert_eq!(roles, [ClientRole::Follow, ClientRole::Pinned(NodeId(5))]);
+
         let old = ClientCounts { single_attempt: 0, ..usual };
         assert!((0..10).all(|number| !makes_single_attempts(old, number)));
     }

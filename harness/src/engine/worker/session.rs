@@ -102,6 +102,7 @@ impl Session {
         } else {
             Placement::Fixed
         };
+
         let node = node.or(first);
         let client = HeldClient::new(&context.clients, node, reader);
         Self {
@@ -180,6 +181,7 @@ impl Session {
         let asked = self.node.or_else(|| self.client.node());
         let process = self.process_of(invocation);
         let operation = self.context.recorder.invoke(process, invocation, asked)?;
+
         let deadline = self.context.deadline;
         let period = self.context.recorder.period_without_message_faults();
         let answer =
@@ -197,6 +199,7 @@ impl Session {
             Ok(completion) => completion,
             Err(_) => Completion::Info { error: "timeout".to_owned() },
         };
+
         let node = self.client.node().or(asked);
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         self.search.add(node, &completion, &self.context.recorder);

@@ -28,6 +28,7 @@ pub(crate) async fn try_keys(
     if keys.is_empty() || !context.workload.is_key_value() {
         return Ok(());
     }
+
     let mut session = Session::open(context.clone(), None);
     'keys: for key in keys.iter().take(MAX_KEYS) {
         for f in ["read", "write"] {
@@ -42,6 +43,7 @@ pub(crate) async fn try_keys(
                 };
                 let invocation = Invocation::on_key(f, key, value);
                 let completion = session.perform(&invocation).await?;
+
                 if matches!(completion, Completion::Ok(_)) {
                     break;
                 } else if session.was_redirected(&completion) {

@@ -96,6 +96,7 @@ async fn an_unknown_outcome_retires_the_process_and_its_client() {
         generator: Arc::new(Mutex::new(workload.generator(&settings).unwrap())),
         context: context.clone(),
     };
+
     let (stop, end) = watch::channel(false);
     let task = tokio::spawn(worker.run(end));
     tokio::time::sleep(Duration::from_secs(60)).await;
@@ -108,6 +109,7 @@ async fn an_unknown_outcome_retires_the_process_and_its_client() {
     let created = clients.created.load(Ordering::Relaxed);
     assert_eq!(created, 1 + retired.len() as u64);
     assert_eq!(clients.single_attempts.load(Ordering::Relaxed), created, "the new ones too");
+
     let processes: BTreeSet<Process> = retired.iter().map(|e| e.process).collect();
     assert_eq!(processes.len(), retired.len(), "a process is retired once");
     for pair in events.windows(2) {
@@ -282,6 +284,7 @@ async fn most_operations_reach_each_new_leader_and_every_follower_is_asked() {
         };
         tokio::spawn(worker.run(end.clone()));
     }
+
     for leader in nodes {
         elect.send_replace(leader);
         let before = context.recorder.events_from(0).len();
@@ -350,6 +353,7 @@ fn heavy(is_reusable: bool) -> (Arc<HeavyClients>, WorkerContext) {
 #[tokio::test(start_paused = true)]
 async fn a_reusable_client_outlives_unknown_outcomes_and_its_session() {
     let write = Invocation { f: "write", key: Some("k1".to_owned()), value: json!(1) };
+    // With reuse, each of two nodes needs one client. Otherwise each of three sessions needs three.
     for (is_reusable, expected) in [(true, 2), (false, 9)] {
         let (heavy, context) = heavy(is_reusable);
         for node in [1, 2, 1] {
@@ -358,6 +362,7 @@ async fn a_reusable_client_outlives_unknown_outcomes_and_its_session() {
             session.perform(&write).await.unwrap();
         }
         assert_eq!(heavy.created.load(Ordering::Relaxed), expected);
+
         let events = context.recorder.events_from(0);
         let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
         assert_eq!((events.len(), processes.len()), (12, 6));
@@ -375,7 +380,9 @@ async fn a_failing_client_is_replaced_before_the_recovery_limit() {
     recorder.recovery().step(recorder.now(), Input::Healed { id: 1 });
     let mut session = Session::open(WorkerContext { recorder, ..context }, Some(NodeId(1)));
     let write = Invocation { f: "write", key: Some("k1".to_owned()), value: json!(1) };
+
     let start = Instant::now();
+    // The client is kept for half of the limit. Only then is it replaced.
     for (until, clients) in [(limit / 2, 1), (limit, 4)] {
         while start.elapsed() < until {
             session.perform(&write).await.unwrap();
@@ -400,6 +407,7 @@ async fn the_clients_of_all_workers_start_together_before_the_work() {
     };
     let mut workers = prepare((0..3).map(worker).collect()).await;
     assert_eq!((start.elapsed(), context.recorder.len()), (START, 0));
+
     let (stop, end) = watch::channel(false);
     let task = tokio::spawn(workers.remove(2).run(end));
     tokio::time::sleep(START / 2).await;

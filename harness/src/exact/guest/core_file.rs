@@ -36,6 +36,7 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     let notes = process_notes(pid)?;
     let mappings = mappings(&fs::read_to_string(format!("/proc/{pid}/smaps"))?);
     let memory = File::open(format!("/proc/{pid}/mem"))?;
+
     // One more segment holds the notes.
     let segments = mappings.len() as u64 + 1;
     let mut headers = file_header(segments);
@@ -48,6 +49,7 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
         ..ProgramHeader::default()
     };
     add_segment(&mut headers, notes_segment);
+
     let memory_at = (notes_at + notes.len() as u64).next_multiple_of(PAGE);
     let mut offset = memory_at;
     for &Mapping { start, end, flags, saved_bytes } in &mappings {
@@ -63,6 +65,7 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
         add_segment(&mut headers, segment);
         offset += saved_bytes;
     }
+
     // Memory that is allocated as zeros costs nothing until it is written.
     let mut core = vec![0; offset as usize];
     let mut at = memory_at as usize;
@@ -234,6 +237,8 @@ mod tests {
                 .iter()
                 .map(|mapping| (mapping.start, mapping.flags, mapping.saved_bytes)),
         );
+
+        // Saved are the first page of a file, and all of a mapping with written pages. Code and untouched memory are not.
         assert_eq!(found, [(0x1000, 4, PAGE), (0x4000, 5, 0), (0x8000, 6, 0x3000), (0xb000, 0, 0)]);
         assert_eq!(file_header(1).len() as u64, HEADER_BYTES);
     }

@@ -56,6 +56,7 @@ fn append_nodes(
 ) -> io::Result<()> {
     let relative =
         |path: PathBuf| path.strip_prefix(folder.root()).map(Path::to_owned).unwrap_or_default();
+
     let processes = processes();
     let is_disk_server = |pid: &i32| read(*pid, "cmdline").split('\0').nth(1) == Some("disk");
     let disk_server = processes.iter().copied().find(is_disk_server);
@@ -63,6 +64,7 @@ fn append_nodes(
     if let Some(pid) = disk_server {
         kill(Pid::from_raw(pid), Signal::SIGCONT)?;
     }
+
     for (pid, node) in owners(&processes, folder, nodes) {
         // A process that has ended has no program.
         let Ok(program) = fs::read_link(format!("/proc/{pid}/exe")) else { continue };
@@ -77,6 +79,7 @@ fn append_nodes(
         }
     }
     stop.cores.sort_by_key(|core| core.node);
+
     // Without simulated disks, the data is read through process 1, which is this process.
     let root = PathBuf::from(format!("/proc/{}/root{}", disk_server.unwrap_or(1), channel::RUN));
     for node in nodes {

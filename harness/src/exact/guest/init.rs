@@ -40,18 +40,21 @@ pub(super) fn execute() -> io::Result<()> {
     prepare()?;
     let channel = Channel::open()?;
     let job: Job = channel.receive()?;
+
     let mut command = Command::new(channel::INIT);
     command.arg("guest").env_clear().envs(&job.variables).current_dir(&job.setup.directory);
     // The run inherits this slack. This process then takes the smallest one, a nanosecond.
     prctl::set_timerslack(TIMER_SLACK_NANOS)?;
     let run = Pid::from_raw(command.stdin(Stdio::null()).spawn()?.id().cast_signed());
     prctl::set_timerslack(1)?;
-    // The kernel's `sched_param` is only this number.
+
+    // A real-time priority lets each tick come on time. The kernel's `sched_param` is only this number.
     let priority: libc::c_int = 1;
     // SAFETY: the call only reads the parameter. It is made directly, because musl does not implement it.
     Errno::result(unsafe {
         libc::syscall(libc::SYS_sched_setscheduler, 0, libc::SCHED_FIFO, &raw const priority)
     })?;
+
     let outcome = tick(&channel, run, job.setup.timing.stream("threads"))?;
     handover::execute(&channel, outcome, job.plan.nodes)?;
     // SAFETY: a plain call on the console. It waits until the host has the last line.
@@ -70,6 +73,7 @@ fn prepare() -> io::Result<()> {
             "the image is too large or damaged; name fewer files, or try `harness clean`",
         ));
     }
+
     for (kind, place) in
         [("proc", "/proc"), ("sysfs", "/sys"), ("devtmpfs", "/dev"), ("tmpfs", "/dev/shm")]
     {
@@ -78,10 +82,12 @@ fn prepare() -> io::Result<()> {
     }
     // A full file system would make nodes fail. Without its limit, the kernel runs out of memory first, and panics.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REMOUNT, Some("size=1t"))?;
+
     symlink("/proc/self/fd", "/dev/fd")?;
     for (number, name) in ["stdin", "stdout", "stderr"].into_iter().enumerate() {
         symlink(format!("/proc/self/fd/{number}"), format!("/dev/{name}"))?;
     }
+
     for module in fs::read_dir(channel::MODULES)? {
         let path = module?.path();
         let file = File::open(&path)?;
@@ -91,6 +97,7 @@ fn prepare() -> io::Result<()> {
         })
         .map_err(|error| io::Error::other(format!("cannot load {}: {error}", path.display())))?;
     }
+
     nix::unistd::sethostname("exact")?;
     fs::create_dir(channel::RUN)?;
     start_loopback()
@@ -120,6 +127,7 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Guest
     let first_pid = run.as_raw() as u64;
     let mut last_pid = first_pid;
     let mut ticks = 0_u64;
+
     loop {
         // The first process inherits all orphans.
         while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -135,6 +143,7 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Guest
                 _ => {}
             }
         }
+
         if ticks.is_multiple_of(PID_TICKS) {
             // The last field is the id of the newest process or thread.
             let loadavg = fs::read_to_string("/proc/loadavg")?;
@@ -142,10 +151,12 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Guest
             last_pid = last_pid.max(newest.unwrap_or(0));
         }
         ticks += 1;
+
         let thread = draw(&mut random, first_pid..last_pid + 1);
         let nice = draw(&mut random, NICE_VALUES);
         // SAFETY: the call takes no pointer. It fails if the thread has ended.
         unsafe { libc::setpriority(libc::PRIO_PROCESS as _, thread as _, nice as _) };
+
         let pause = draw(&mut random, TICK_NANOS);
         let now = wall_clock_ns();
         channel.set(Word::Clock, now - start);

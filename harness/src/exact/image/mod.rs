@@ -152,6 +152,7 @@ impl Image {
         let mut real = PathBuf::from("/");
         let mut unresolved = path.to_owned();
         let mut links = 0;
+
         loop {
             let mut parts = unresolved.components();
             let Some(part) = parts.next() else { return Ok(real) };
@@ -233,11 +234,13 @@ impl Image {
         let last_file = Entry::file(0o644, Vec::new());
         let trailer = Entry::folder(0);
         let mut written = 0;
+
         // Names in the archive have no leading slash.
         let names =
             self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
         // The guest checks for the last file to see that the image is complete. The trailer ends a cpio archive.
         let closing = [(&LAST_FILE.as_bytes()[1..], &last_file), (&b"TRAILER!!!"[..], &trailer)];
+
         for (inode, (name, entry)) in (1..).zip(names.chain(closing)) {
             let size = entry.content.len();
             let name_size = name.len() + 1;
@@ -258,6 +261,7 @@ impl Image {
                 0,
             ];
             let header = format!("070701{}", fields.map(|field| format!("{field:08x}")).concat());
+
             let padding = |length: usize| &[0; 3][..length.next_multiple_of(4) - length];
             for part in [
                 header.as_bytes(),
@@ -269,6 +273,7 @@ impl Image {
             ] {
                 out.write_all(part)?;
             }
+
             written += size as u64;
             progress(written, total);
         }

@@ -89,6 +89,7 @@ impl Needs {
         for file in plan.proto_files() {
             let _ = self.image.add(&file);
         }
+
         let selection = plan.selection();
         if is_file(&selection.name) {
             self.add_system_file(&self.directory.join(&selection.name))?;
@@ -108,16 +109,20 @@ impl Needs {
             }
             (None, _) => {}
         }
+
         let programs = plan.anchored_programs();
         for path in [programs.workload, programs.check, programs.model].into_iter().flatten() {
             let _ = self.image.add_tree(&path, &|_| true);
         }
+
         let is_script = false;
         for argument in &plan.arguments {
             self.add_text(argument, is_script);
         }
+
         let secret_names = plan.typed_secrets().into_iter().map(|secret| secret.name);
         self.inherited.extend(secret_names.filter(|name| env::var_os(name).is_some()));
+
         let upgrade = serde_json::to_value(&plan.upgrade).unwrap_or_default();
         if let Some(program) = upgrade["program"].as_str() {
             self.add_program(program);
@@ -210,9 +215,11 @@ impl Needs {
         else {
             return;
         };
+        // Each program is added only once.
         if !self.programs.insert(path.clone()) {
             return;
         }
+
         if let Some(python) = Python::ask(&path) {
             // A version manager puts a script in the place of the interpreter.
             if python.executable != path
@@ -226,6 +233,7 @@ impl Needs {
             }
             return self.pythons.push(python);
         }
+
         let Ok(real) = self.image.add(&path) else { return };
         if self.skips_installations {
             return;
@@ -283,6 +291,7 @@ impl Needs {
                     }
                 }
             }
+
             self.add_libraries(&programs)?;
             // A script can come before its interpreter.
             if !self.pythons.is_empty() {
@@ -336,6 +345,7 @@ impl Needs {
         if programs.is_empty() {
             return Ok(());
         }
+
         let listed =
             call::capture(Command::new("ldd").args(programs), CALL_LIMIT).map_err(|error| {
                 Failure::environment(format!(
@@ -343,6 +353,7 @@ impl Needs {
                 ))
                 .hint("on Debian and Ubuntu: `apt-get install libc-bin`")
             })?;
+
         for (line, _) in listed.stdout.lines().filter_map(|line| line.rsplit_once(" (0x")) {
             let library = Path::new(line.rsplit("=> ").next().unwrap_or_default().trim());
             // The machine has no `ld.so.cache`, which changes with every package of the host.

@@ -85,11 +85,13 @@ impl Python {
         let list = |folder: &Path| {
             fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
         };
+
         for path in self.packages.iter().flat_map(|folder| list(folder)).filter(is_imported) {
             if !image.entries.contains_key(&path) {
                 let _ = image.add_tree(&path, &|_| true);
             }
         }
+
         let beside = script.parent().unwrap_or(script);
         for module in modules {
             let _ = image.add(&beside.join(format!("{module}.py")));

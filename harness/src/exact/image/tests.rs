@@ -122,6 +122,8 @@ fn compiled_python_stays_valid_only_if_it_was() {
         project.image().entries[&project.root.join("__pycache__/a.cpython-311.pyc")].content[8..]
             .to_vec()
     };
+
+    // The compiled file records the time 7 for its source.
     assert_eq!(time_in_image(7), FILE_TIME.to_le_bytes());
     assert_eq!(time_in_image(8), [7, 0, 0, 0]);
 }

@@ -87,6 +87,7 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         return Err(Failure::unknown_name("bug", name, "--bugs", &known));
     }
     bugs.retain(|bug| args.bugs.is_empty() || args.bugs.iter().any(|name| name == bug.name));
+
     let mut correct = BTreeSet::new();
     let mut buggy = Vec::new();
     for bug in bugs {
@@ -102,6 +103,7 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         correct.insert(command.clone());
         buggy.push(command.with("bug", bug.name));
     }
+
     let combinations =
         correct.into_iter().chain(buggy).map(|command| Combination::new(command, args.seeds));
     Ok(NightPlan {

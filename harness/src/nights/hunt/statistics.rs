@@ -47,6 +47,7 @@ mod tests {
             (5, 10, "0.187 0.813"),
             (20, 20, "0.832 1.000"),
             (500, 1000, "0.469 0.531"),
+            // Without runs, any rate is possible.
             (0, 0, "0.000 1.000"),
         ] {
             let (low, high) = interval(hits, runs);
@@ -57,6 +58,7 @@ mod tests {
     #[test]
     fn runs_without_a_find_count_in_the_median() {
         let finds = || vec![9.0, 1.0, 3.0];
+        // A run without a find counts as infinitely slow. With six runs, the middle touches such a run.
         assert_eq!(
             [3, 4, 5, 6].map(|runs| median(finds(), runs)),
             [Some(3.0), Some(6.0), Some(9.0), None]

@@ -114,6 +114,7 @@ impl RunRecord {
             Verdict::Invalid => Signature::new(symptom.check.clone().into(), symptom.identity()),
             _ => Signature::new(FailureKind::Undecided, &symptom.check),
         };
+
         // Only the headline told a loss from other failures.
         let is_loss = headline.contains(" is lost");
         let gravity = if is_loss { Gravity::DataLoss } else { Gravity::WrongAnswer };
@@ -123,6 +124,7 @@ impl RunRecord {
             headline: headline.clone(),
             ..DistinctFailure::new(signature, gravity, &symptom.kind)
         };
+
         RecordedFailure {
             failure,
             proof: proof.to_vec(),

@@ -157,6 +157,7 @@ pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
     let style = style.unbroken_in_pipes();
     let failures = Vec::from_iter(summary.failures.iter().filter(|row| is_failure(row)));
     let is_brief = failures.len() > 1;
+
     let mut lines = vec![style.plain("────────────")];
     for row in failures {
         let rate = format!("{} of {}", row.runs.len(), count(summary.totals.runs(), "run"));
@@ -175,6 +176,7 @@ pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
                 lines.push(style.labelled(label, &printable(&text)));
             }
         }
+
         if !is_brief {
             let report = summary.journal.run_folder(row.runs[0]).report();
             lines.push(style.labelled("Report", &style.path(&report.to_string_lossy())));
@@ -186,10 +188,12 @@ pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
         }
         lines.push(String::new());
     }
+
     // The notes say what a pass does not cover.
     if summary.verdict != Verdict::Invalid {
         lines.extend(summary.notes().map(|(label, text)| style.labelled(label, &printable(&text))));
     }
+
     let verdict = format!("{} · {}", summary.headline(), summary.counts());
     lines.push(style.labelled(&style.verdict(summary.verdict), &verdict));
     lines

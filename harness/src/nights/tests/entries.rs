@@ -175,6 +175,7 @@ fn the_proposed_conditions_accept_their_failure() {
 fn a_bad_condition_is_refused() {
     for (conditions, expected) in [
         ("log = 'cut('", "`log` is not a regular expression"),
+        // The empty alternative would accept every crash.
         ("log = 'cut|'", "also fits an empty log"),
         ("fault = 'powerloss'", "did you mean `power-loss`"),
         ("fault = ['kill']", "`fault` takes one text"),
@@ -213,8 +214,10 @@ fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
 
     // The earlier nights are sorted newest first.
     for (earlier, tonight, expected, advice) in [
+        // With one crash, the old id is clear. With two, it is not.
         (vec![], &[GAP][..], "valid: KNOWN 1", "replace crash-"),
         (vec![], &[GAP, NO_VOTE], "invalid: NEW 1 NEW 1", "fits several different crashes"),
+        // An earlier night with the entry shows which crash it stood for. Other numbers make no other crash.
         (vec![listed(&[GAP])], &[&other_data], "valid: KNOWN 1", "replace crash-"),
         (vec![listed(&[GAP])], &[NO_VOTE], "invalid: NEW 1", "stood for another crash"),
         (
@@ -229,6 +232,7 @@ fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
             "invalid: OLD 1",
             "fits several different crashes",
         ),
+        // So does the night of the release from which the id was pasted.
         (vec![pasted_from()], &[&other_data], "valid: KNOWN 1", "in 1 earlier night"),
         (vec![pasted_from()], &[NO_VOTE], "invalid: NEW 1", "was listed for another crash"),
         (
@@ -237,6 +241,7 @@ fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
             "invalid: NEW 1 KNOWN 1",
             "was listed for another crash",
         ),
+        // A later night that hid another crash under the id does not change its meaning.
         (vec![hiding, pasted_from()], &[NO_VOTE], "invalid: OLD 1", "was listed for another crash"),
     ] {
         let night = listed(tonight);

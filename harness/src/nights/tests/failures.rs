@@ -60,11 +60,13 @@ fn text(night: &NightJournal, earlier: &[NightJournal]) -> String {
 fn each_kind_has_its_own_status_whether_the_id_is_new_or_old() {
     for known in [&id(STALE), OLD_ID] {
         let mut earlier = Vec::new();
+        // Each row is the next night. Only the stale read is listed.
         for (kinds, expected) in [
             (&[STALE][..], "valid: stale-read, 6, known"),
             (&[STALE, LOSS], "invalid: lost-write, 6, new; stale-read, 6, known"),
             (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, gone"),
             (&[], "valid: lost-write, 6, gone; stale-read, 6, gone"),
+            // An entry from before the fix does not accept the return.
             (&[STALE], "invalid: stale-read, 6, back; lost-write, 6, gone"),
         ] {
             let night = planned("", known, six_runs(kinds));
@@ -80,13 +82,17 @@ fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
     let mut rested = missed.clone();
     rested.failures[0].failure.has_all_resting_keys = true;
     for (known, runs, expected, undecided) in [
+        // Alone, a missed write is a failure of its own. Beside a stale read, it counts as one.
         ("none", vec![&rested], "invalid: missed-write 1 NEW", 0),
         ("none", vec![&rested, &stale], "invalid: stale-read 2 NEW", 1),
+        // A listed stale read accepts no missed write, which may be a loss.
         (STALE, vec![&rested], "invalid: missed-write 1 NEW", 0),
         (STALE, vec![&rested, &stale], "invalid: missed-write 1 NEW; stale-read 1 KNOWN", 0),
         (STALE, vec![&missed, &stale], "invalid: missed-write 1 NEW; stale-read 1 KNOWN", 0),
+        // A loss takes the missed writes, even if it is only listed.
         (STALE, vec![&rested, &missed, &lost], "invalid: lost-write 3 NEW", 2),
         (LOSS, vec![&missed], "valid: lost-write 1 KNOWN", 1),
+        // A missed write that is listed itself stays apart.
         (MISSED, vec![&rested], "valid: missed-write 1 KNOWN", 0),
         (MISSED, vec![&rested, &lost], "invalid: lost-write 1 NEW; missed-write 1 KNOWN", 0),
     ] {
@@ -164,9 +170,11 @@ fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
     };
     let narrower = format!("replace {OLD_ID} with the id {}", id(LOSS));
     for (earlier, kinds, parts) in [
+        // The headline of the earlier night says what the old id stood for.
         (released("The write of 1 is lost"), &[LOSS][..], ["# VALID", "in 1 earlier night"]),
         (released("n2 returned 1"), &[STALE], ["# VALID", "in 1 earlier night"]),
         (released("n2 returned 1"), &[LOSS], ["NEW lost-write", "too broad"]),
+        // Without an earlier night, the id covers a loss only if no other failure fits it.
         (Vec::new(), &[STALE, LOSS], ["NEW lost-write", "KNOWN stale-read"]),
         (Vec::new(), &[LOSS], ["# VALID", &narrower]),
     ] {
@@ -189,6 +197,8 @@ fn a_loss_is_back_unless_it_is_seen_to_differ() {
         run.failures[0].failure.follows_crash = follows_crash;
         planned("", &id(LOSS), vec![run; 6])
     };
+
+    // Tonight's loss follows no crash. It is new only if the earlier one is known to have followed one.
     for (before, status) in [(Some(true), "new"), (Some(false), "back"), (None, "back")] {
         let earlier = [planned("", &id(LOSS), six_runs(&[])), losing(before)];
         let expected = format!("invalid: lost-write, 6, {status}");
@@ -241,7 +251,9 @@ fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
     let pass = || run(&[], "partition");
     let unlike = "since then, 0 runs tested for it";
     for (flags, run, part) in [
+        // A higher rate tests at least as much.
         ("rate = 70", pass(), "GONE"),
+        // A lower rate, fewer classes or a missing ability test less.
         ("rate = 50", pass(), unlike),
         ("rate = 60", RunRecord { faults: Some("kill".to_owned()), ..pass() }, unlike),
         ("rate = 60", RunRecord { unavailable: vec!["no FUSE".to_owned()], ..pass() }, unlike),
@@ -266,10 +278,12 @@ fn a_failure_names_what_its_runs_share() {
     let undecided = recorded(vec![Check::new("power", Verdict::Unknown, "too short")]);
     let others = [run(&[], "pause"), run(&[], "kill"), undecided];
     for (runs, expected) in [
+        // Both runs suspect the kill.
         (
             vec![after(&["kill", "flap"], &all), after(&["kill", "pause"], &all)],
             "each time after kill; not in 1 run without kill",
         ),
+        // They share no suspect, so the earlier classes count.
         (
             vec![after(&["flap"], &all), after(&["pause"], &all[1..])],
             "each time after kill, pause; not in 1 run without kill, or in 1 run without pause",
@@ -326,6 +340,8 @@ fn only_a_whole_night_gives_advice_about_listed_failures() {
         night.header.shard = Shard { number: 1, count: 2 };
         assert!(!text(&night, earlier).contains(advice), "{advice}");
     }
+
+    // A night with a missing shard is not whole either.
     let mut night = planned("", &id(STALE), six_runs(&[]));
     night.gaps.insert("shard 2/2 is missing".to_owned());
     assert!(!text(&night, &[]).contains("remove it"));

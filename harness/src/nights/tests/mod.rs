@@ -97,8 +97,10 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
     let bug = vec![failed("lost", &["kill"]); 4];
     let other = vec![failed("stuck", &["kill"])];
     let nights = [
+        // Each row is the next night. The bug is listed from the second night on.
         (&bug, Invalid, "<failure", ["NEW ID", "Runs: 4 of 12\n"]),
         (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
+        // One night without it may be luck, but two are not.
         (
             &vec![],
             Valid,
@@ -107,9 +109,11 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
         ),
         (&vec![], Valid, "<system-out", ["GONE ID", "last seen in c2"]),
         (&other, Invalid, "<failure", ["GONE ID", "1 distinct failure, 1 new"]),
+        // The old entry does not accept the return.
         (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
         (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),
     ];
+
     let mut earlier = Vec::new();
     for (day, (runs, verdict, tag, parts)) in (1..).zip(nights) {
         let mut night = listed(day, runs.clone());
@@ -126,6 +130,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
         );
         earlier.insert(0, night);
     }
+
     let mut accepted = listed(8, bug.clone());
     accepted.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
     assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
@@ -155,11 +160,14 @@ fn a_known_failure_hides_no_other_result() {
         |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
     let twice = checked(vec![crash().fact("unexplained", vec!["lost", "other"])], &["kill"]);
     for (run, verdict, part) in [
+        // The entry does not accept the same message after other faults, or after none.
         (failed("lost", &["pause"]), Invalid, "2 of 12"),
         (failed("lost", &[]), Invalid, "1 new"),
+        // A run with the known crash has a second failure.
         (beside("replicas", Invalid), Invalid, "Example: Other"),
         (twice, Invalid, "Example: Other"),
         (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
+        // Another run could have shown what this one left undecided.
         (beside("linearizable", Unknown), Valid, "may have missed"),
         (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
         (failed("lost", &["pause", "kill"]), Valid, "KNOWN"),
@@ -170,7 +178,9 @@ fn a_known_failure_hides_no_other_result() {
         assert!(summary.verdict == verdict && text.contains(part), "{text}");
         assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
     }
+
     for (run, verdict) in [
+        // If every run leaves a check undecided, the known crash hides its result. Only coverage is excused.
         (beside("linearizable", Unknown), Unknown),
         (beside("programs", Error), Unknown),
         (beside("coverage", Unknown), Valid),
@@ -222,6 +232,7 @@ fn mistakes_in_a_plan_are_named() {
         ("[[runs]]\n[[known]]\nid = 'a'", "`id` and `reason`"),
         ("[[runs]]\nfaults = []", "empty list"),
         ("[[runs]]\nseeds = [1, 2]", "number of runs"),
+        // 120,000 runs are too many.
         ("[[runs]]\nseeds = 60000\nnodes = [3, 5]", "at most"),
     ] {
         let message = parse("plan", text).unwrap_err().message;
@@ -270,11 +281,14 @@ fn only_a_complete_night_of_valid_runs_is_valid() {
     untested.header.plan = parse("plan", "[[runs]]\nnodes = [3, 5]").unwrap();
     for (journal, expected) in [
         (of(&[Valid]), Valid),
+        // One undecided run spoils a pass, but not a violation.
         (of(&[Valid, Unknown]), Unknown),
         (of(&[Valid, Error]), Unknown),
         (of(&[Error, Invalid]), Invalid),
+        // Nothing was judged.
         (of(&[Error]), Error),
         (of(&[]), Error),
+        // The night was cut short, or one of its commands never ran.
         (NightJournal { has_ended: false, ..of(&[Valid]) }, Unknown),
         (untested, Unknown),
     ] {
@@ -305,8 +319,10 @@ fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let results = tempfile::tempdir().unwrap();
     let run = || JournalLine::Run(Box::new(failed("lost", &[])));
     let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
+
     writer.append(run()).unwrap();
     assert!(JournalWriter::resume(&writer.journal.folder).is_err());
+
     // A copy has no lock, like the journal of a killed process.
     let folder = results.path().join("copy");
     std::fs::create_dir(&folder).unwrap();
@@ -315,6 +331,7 @@ fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let mut file =
         std::fs::File::options().append(true).open(folder.join("journal.jsonl")).unwrap();
     file.write_all(b"{\"run\":{\"rep").unwrap();
+
     JournalWriter::resume(&folder).unwrap().append(run()).unwrap();
     assert_eq!(NightJournal::read(&folder).unwrap().runs.len(), 2);
 }
@@ -349,6 +366,7 @@ fn merging_joins_what_the_shards_have_played() {
         let file = usual_shared_file(&folder);
         update_shared(&file, "store", |_, played| played.remember(theme.to_owned())).unwrap();
     }
+
     merge(&[shards.path().to_owned()], results.path(), true).unwrap();
     let (_, played) = read_shared(&usual_shared_file(results.path()), "store").unwrap();
     assert!(played.contains("kill") && played.contains("pause"));
@@ -364,8 +382,10 @@ fn merging_drops_no_failure_silently() {
             writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
             writer.journal.folder
         });
+
     let merged = |count| merge(&folders[..count], results.path(), true);
     assert_eq!(merged(2).unwrap().runs.len(), 2);
+    // One shard alone would replace the merged night with a smaller one.
     assert!(merged(1).unwrap_err().message.ends_with("already has more runs of this night"));
     assert!(merged(3).unwrap_err().message.ends_with("is a whole night, not a shard"));
 }
@@ -377,6 +397,7 @@ fn a_seeded_bug_that_was_not_found_is_named() {
     let valid = || RunRecord { is_bug_triggered: true, ..record(Verdict::Valid, "", &[]) };
     let mut journal = night(1, vec![of(0, valid()), of(0, failed("crash", &[])), of(1, valid())]);
     journal.header.plan = plan;
+
     let summary = NightSummary::new(&journal, &[]);
     let missed = "the seeded bug double-vote, in 1 run; it changed what a node did in 1";
     assert_eq!(summary.missed_bugs, [missed]);

@@ -116,14 +116,19 @@ mod tests {
     #[test]
     fn only_enough_passes_are_good_and_only_the_same_failure_is_bad() {
         for (failures, runs, outcomes, expected) in [
+            // The less sure the earlier rate is, the more passes a fix needs.
             (5, 5, "pass", (Exit::Valid, 6)),
             (2, 2, "pass", (Exit::Valid, 13)),
             (5, 10, "pass", (Exit::Valid, 12)),
+            // Undecided runs do not count, so twice as many are played.
             (5, 10, "unknown pass", (Exit::Valid, 24)),
+            // The same failure is bad, with or without an earlier rate.
             (5, 10, "pass unknown same", (Exit::Invalid, 6)),
             (0, 0, "pass same", (Exit::Invalid, 8)),
+            // One failure, or two in 50 runs, give no rate that a few passes could refute.
             (1, 1, "pass", (Exit::Unknown, 6)),
             (2, 50, "pass", (Exit::Unknown, 6)),
+            // A retest that decides nothing gives up early.
             (5, 5, "unknown", (Exit::Unknown, 3)),
         ] {
             let mut counts =
@@ -149,6 +154,7 @@ mod tests {
             let before = FailureRate { failures: 10, runs: 10 } + latest;
             RunCounts { before, latest, ..RunCounts::default() }.needed_passes()
         };
+        // Ten of ten runs failed before the latest version, whose own rate is given here.
         let passes = [needed(2, 2), needed(1, 10), needed(2, 10), needed(0, 6)];
         assert_eq!(passes, [Some(6), Some(44), Some(86), None]);
     }

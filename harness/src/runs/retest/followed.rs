@@ -226,6 +226,7 @@ impl FollowedFailure {
         if relevant.is_given_up(runs) {
             return false;
         }
+
         let counts = &self.result.counts;
         if counts.failures > 0 {
             // The answer is known. But on the code without the fix, the user is measuring the rate.
@@ -240,6 +241,7 @@ impl FollowedFailure {
                 && passes < counts.planned_passes();
         }
 
+        // Every run must pass once. Further passes come from the run that has the fewest.
         let expected = |relevant: &RelevantRun| relevant.expected_passes(runs);
         let has_turn = self.own().all(|other| expected(relevant) <= expected(other));
         let lacks_passes = self.counted(expected) < counts.planned_passes();

@@ -47,15 +47,17 @@ impl Original {
             return Some("the replays did not play the rates and the faults of the original");
         }
 
+        // The replay needs only the share of the work that the original had done when it failed.
         let shown = failure.time.map(|time| Duration::from_nanos(time.0));
         let share = match shown {
             Some(shown) if shown < self.length => shown.div_duration_f64(self.length),
             _ => 1.0,
         };
         let is_far_less = |now: u64, then: u64, tolerance: f64| {
-            // The one keeps a function that was rare in the original from deciding.
+            // Adding one keeps a function that was rare in the original from deciding.
             (now + 1) as f64 * tolerance < then as f64 * share
         };
+
         let lacks_function = self.successes.iter().any(|(f, then)| {
             is_far_less(replay.successes.get(f).copied().unwrap_or(0), *then, FUNCTION_TOLERANCE)
         });

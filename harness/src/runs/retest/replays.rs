@@ -39,6 +39,7 @@ impl Replays {
         let mut answers = Vec::new();
         for failure in [followed].into_iter().chain(others) {
             let evidence = Evidence::read(failed, all, failure);
+            // The followed failure comes first and has the baseline. The others are compared with the whole run.
             let own = if answers.is_empty() { &baseline } else { &evidence.whole() };
             let states = states::counts_of(&settings.states, failure);
             let mut answer =
@@ -122,11 +123,14 @@ impl Replays {
             if outcome == TrialOutcome::Failed {
                 answer.example = Some(run.clone());
             }
+
             // Later runs can go on, so a short one is no reason to give up.
             if outcome != TrialOutcome::Untested || !(has_failed_fast || is_limited) {
                 answer.counts.add(outcome);
             }
+
             answer.watch_for_successor(&found);
+            // A shrunk schedule is evidence only about the followed failure.
             if !answer.is_new && (position == 0 || !is_shrunk) {
                 let failure = &answer.sought.failure;
                 self.log.keep(&self.failed, failure, &self.baseline.setup, (run, &found), outcome);
@@ -134,6 +138,7 @@ impl Replays {
             outcomes.push(outcome);
         }
 
+        // If a shortcut left the replay undecided, later replays go without it.
         if outcomes[0] == TrialOutcome::Untested && has_failed_fast {
             self.fails_fast = false;
         } else if outcomes[0] == TrialOutcome::Untested {

@@ -153,6 +153,7 @@ impl Retest for SeriesRetest {
             if let Some(&least) = missing.iter().min()
                 && self.fits_budget(position, elapsed)
             {
+                // The least tuple wins: runs not yet replayed, then the fewest missing passes, then the most failures.
                 candidates.push((run.started > 0, least, Reverse(missing.len()), position));
             }
         }

@@ -174,6 +174,7 @@ impl Store {
         let is_write = matches!(call.operation, KvOperation::Write { .. });
         let can_drop = is_write && harm < DROPPED_WRITES;
         let dropped = Reply::Answer(KvAnswer::Done);
+
         match bug {
             Bug::ReadsWhileCutOff => {
                 (is_read && call.is_cut_off && call.is_behind).then_some(Reply::Stale)

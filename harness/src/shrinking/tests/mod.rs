@@ -85,16 +85,19 @@ impl SimulatedBug {
         let has = |class: &str| candidate.classes().contains(class);
         let is_safe = candidate.fixed.arguments.contains(&"sync=on".to_owned());
         self.played.push(candidate.faults.len());
+
         let percent = match self.percent_without_faults {
             Some(percent) if candidate.faults.is_empty() => percent,
             _ => self.percent,
         };
+        // The bug needs a kill and a pause, five clients and three nodes.
         let can_fail = (self.percent_without_faults.is_some() || has("kill") && has("pause"))
             && candidate.clients >= 5
             && candidate.nodes >= 3
             && !is_safe;
         let odds = self.percent_of_slow_runs.filter(|_| has("slow"));
         let can_fail = can_fail && odds.is_none_or(|percent| self.random.chance(percent));
+
         let mut seconds = self.earliest..=candidate.time.as_secs();
         if can_fail && let Some(second) = seconds.find(|_| self.random.chance(percent)) {
             self.spent += second;
@@ -257,6 +260,7 @@ fn each_part_of_a_load_is_dropped_by_itself() {
     let mut candidate = start(&["kill"]);
     let load = serde_json::json!({"rest_ms": 5, "cold_keys": 9});
     candidate.faults[0].set_load_change(serde_json::from_value(load).unwrap());
+
     let parts = |variant: &Variant| {
         variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
@@ -377,6 +381,7 @@ fn a_crash_is_cut_to_the_requests_of_one_object() {
         ("o3", "create", "ok"),
         ("o4", "create", "ok"),
     ];
+
     let mut text = r#"{"history":1,"workload":"api","initial":null}"#.to_owned() + "\n";
     for (time, (key, name, outcome)) in (0_u64..).zip(requests) {
         let value =
@@ -387,13 +392,16 @@ fn a_crash_is_cut_to_the_requests_of_one_object() {
             text += &format!("{event}\n");
         }
     }
+
     let history = history::read_jsonl(text.as_bytes()).unwrap();
     let crash = Some(history::Nanos(13));
     let mut replay = super::requests::replaying(&start(&[]), &history.operations, crash);
+    // The latest object comes first. The request to o4 came after the crash.
     assert_eq!(
         Vec::from_iter(replay.commands.iter().map(|own| &own[0])),
         ["create o3", "create o1", "create o2"]
     );
+
     let crashes = |variant: &Variant| {
         variant.candidate.scripts.iter().any(|script| {
             let has = |name: &str| script.steps.iter().any(|step| step.name == name);

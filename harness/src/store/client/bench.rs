@@ -101,6 +101,7 @@ impl BenchTarget {
         let timeout = self.leader.timeout;
         let shared = Arc::new(Mutex::new(BenchRound::default()));
         let mut tasks = JoinSet::new();
+
         // The clients start two keys apart. A transaction uses two neighbouring keys.
         for (mut number, mut client) in (0..).step_by(2).zip(self.clients.drain(..)) {
             let shared = Arc::clone(&shared);
@@ -120,6 +121,7 @@ impl BenchTarget {
                 }
             });
         }
+
         self.clients = tasks.join_all().await;
         let round = std::mem::take(&mut *shared.lock());
         match round.latencies.count() {
@@ -141,26 +143,31 @@ pub(super) async fn compare(
         "{clients} clients, {ROUNDS} rounds of {} for each row\n",
         records::values::duration::text(time)
     ));
+
     let mut targets = vec![BenchTarget::connect(endpoints, clients).await?];
     if !etcd.is_empty() {
         let etcd = Endpoints::new("etcd", etcd, endpoints.timeout)?;
         targets.push(BenchTarget::connect(&etcd, clients).await?);
     }
+
     if !printer.is_json {
         to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
     }
     for (name, operation) in OPERATIONS {
         let mut rounds_by_target: Vec<Vec<BenchRound>> =
             targets.iter().map(|_| Vec::new()).collect();
+        // The systems take turns, so that a change in the machine's load hits both.
         for _ in 0..ROUNDS {
             for (target, rounds) in targets.iter_mut().zip(&mut rounds_by_target) {
                 rounds.push(target.round(operation, time).await?);
             }
         }
+
         for (target, rounds) in targets.iter().zip(&mut rounds_by_target) {
             rounds.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));
             print_row(printer, name, target, rounds)?;
         }
+
         if let [ours, etcd] = &rounds_by_target[..]
             && !printer.is_json
         {

@@ -93,6 +93,7 @@ async fn status(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure
             "term": status.as_ref().map(|node| node.term),
             "commit": status.as_ref().map(|node| node.commit),
         }));
+
         let line = status.map_or("no answer".to_owned(), |node| {
             format!(
                 "{:<9}  term {}  commit index {}",
@@ -105,6 +106,7 @@ async fn status(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure
             to_stdout(&format!("{address}  {line}\n"))?;
         }
     }
+
     if !has_answer {
         return Err(endpoints.failure("no node answered"));
     }
@@ -136,6 +138,7 @@ async fn transact(
         let text = "refused: a condition does not hold, so nothing was changed\n";
         return printer.deny(text, &json!({"committed": false, "revision": null, "reads": []}));
     };
+
     let keys = steps.iter().filter_map(|step| match step {
         StoreStep::Read(key) => Some(key),
         _ => None,
@@ -149,6 +152,7 @@ async fn transact(
         }
         reads.push(read_json(key, entry.as_ref()));
     }
+
     let revision = committed.revision;
     let json = json!({"committed": true, "revision": revision, "reads": reads});
     printer.print(&format!("{text}ok, revision {revision}\n"), &json).map(|()| Exit::Valid)

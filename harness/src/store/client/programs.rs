@@ -52,6 +52,7 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let name = init.workload.as_deref().unwrap_or("kv");
     let workload = workloads::by_name(name)
         .ok_or_else(|| Failure::usage(format!("there is no workload `{name}`")))?;
+
     let settings = ClientSettings {
         route: init.node.map_or(Route::Leader, Route::Node),
         addresses: init.nodes,
@@ -63,11 +64,13 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
     };
     let connect = || endpoints.system.client(&settings, &ClientObservers::discarding());
     let mut client = connect();
+
     while let Some(RequestLine { id, f, key, value }) = read_line().await? {
         let Some(f) = workload.functions().iter().copied().find(|known| *known == f) else {
             to_stdout(&format!("{}\n", json!({"id": id, "type": "fail", "error": "unsupported"})))?;
             continue;
         };
+
         let invocation = Invocation { f, key, value };
         let deadline = settings.attempt * ATTEMPTS;
         let completion = workloads::perform(workload, client.as_mut(), &invocation, deadline).await;
@@ -113,6 +116,7 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let mut printed_at = Instant::now();
     let mut digest = None;
     let mut digest_due = Instant::now();
+
     loop {
         let asked_at = Instant::now();
         if asked_at >= digest_due {
@@ -123,6 +127,7 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
             // Ask less often for a slow digest, so that it takes at most one part in `DIGEST_PARTS` of the time.
             digest_due = asked_at + DIGEST_POLL.max(asked_at.elapsed() * DIGEST_PARTS);
         }
+
         let mut line = match (probe.status(ROLE_REPEAT).await, &digest) {
             (Ok(status), None) => json!({"role": status.role, "term": status.term}),
             (Ok(status), Some((applied, digest))) => {
@@ -136,6 +141,7 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
         if let Some(state) = probe.raft_state() {
             line["has_voted"] = state.vote.is_some().into();
         }
+
         if line != last_line || printed_at.elapsed() >= ROLE_REPEAT {
             to_stdout(&format!("{line}\n"))?;
             last_line = line;

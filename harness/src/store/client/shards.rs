@@ -87,9 +87,11 @@ pub(super) async fn execute(
         ShardsCommand::Split(args) => (true, args),
         ShardsCommand::Move(args) => (false, args),
     };
+
     let deadline = Instant::now() + args.wait;
     let progress = Progress::start(false, busy("Waiting", "for the handover to start"));
     let group = start(endpoints, is_split, &args, deadline, &progress).await?;
+
     progress.show(busy("Waiting", format!("for the handover to group {group}")));
     let listings = loop {
         match Listings::read(endpoints).await {
@@ -98,6 +100,7 @@ pub(super) async fn execute(
             _ => return Err(unfinished_handover(group, args.wait)),
         }
     };
+
     drop(progress);
     print_new_group(&listings, group, printer)?;
     Ok(Exit::Valid)
@@ -143,6 +146,7 @@ async fn start(
                 continue;
             }
         };
+
         let request = (is_split, args.key.clone());
         match calls::hand_over(address, request, args.ids.clone(), endpoints.timeout).await {
             Ok(group) => return Ok(group),
@@ -273,6 +277,7 @@ impl Listings {
         let newest = self.newest();
         let rows: Vec<ShardRow> = newest.shards.iter().map(|shard| self.row(shard)).collect();
         let mut text = table(HEADINGS, rows.iter().map(ShardRow::cells));
+
         let mut handover = None;
         if let Some(status) = &newest.handover
             && let Some(target) = self.in_transit()
@@ -286,10 +291,12 @@ impl Listings {
             handover =
                 Some(json!({"source": source, "target": target, "switched": status.switched}));
         }
+
         printer.print(
             &text,
             &json!({"version": newest.version, "shards": rows, "handover": handover}),
         )?;
+
         if rows.iter().any(|row| row.leader.is_none()) {
             to_stderr("no leader answered for some shards; their keys may be unavailable\n");
             self.leaderless().iter().for_each(|line| to_stderr(&format!("  {line}\n")));

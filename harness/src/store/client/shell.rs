@@ -75,12 +75,15 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     endpoints.require_reference("members").ok()?;
     let survey = Survey::take(endpoints).await;
     let views = || survey.views.iter().map(|(_, view)| view);
+
     let full: Vec<u64> = views().filter(|view| view.is_disk_full).map(|view| view.id).collect();
     let disk_message = format!("the disk is full on {}", nodes(&full));
     let disk_failure = || {
         let hint = "free some space there, but delete nothing in the data directory";
         Failure::environment(disk_message.clone()).hint(hint)
     };
+
+    // Without a leader, full disks are the cause only if enough nodes run to elect one.
     let Ok((address, leader)) = survey.leader(endpoints) else {
         let has_majority = views().any(|view| 2 * survey.views.len() > view.members.len());
         if has_majority && !full.is_empty() {
@@ -88,22 +91,26 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
         }
         return None;
     };
+
     // Requests are forwarded to the leader only if `--nodes` has a single address.
     if endpoints.addresses.len() > 1 && !endpoints.addresses.contains(address) {
         let failure =
             Failure::environment(format!("node {} leads, and is not in `--nodes`", leader.id));
         return Some(failure.hint(format!("add {address} to `--nodes`")));
     }
+
     if !full.is_empty() && leader.shards.is_some() {
         let leaderless = shards::leaderless(endpoints, &survey).await;
         return Some(disk_failure().details(leaderless));
     }
+
     if leader.is_disk_full {
         let failure = disk_failure();
         let transfer = "`harness client transfer` lets a node with space accept writes";
         let some_node_has_space = full.len() < survey.views.len();
         return Some(if some_node_has_space { failure.hint(transfer) } else { failure });
     }
+
     let leaderless = shards::leaderless(endpoints, &survey).await;
     Some(if leaderless.is_empty() {
         Failure::environment(format!("node {} leads now, but the request failed", leader.id))

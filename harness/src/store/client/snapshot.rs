@@ -24,6 +24,7 @@ pub(super) async fn execute(
     wait: Duration,
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("snapshots")?;
+
     let mut lines = Vec::new();
     let mut nodes = Vec::new();
     let mut is_unknown = false;
@@ -43,6 +44,7 @@ pub(super) async fn execute(
             }
         });
     }
+
     if nodes.len() < lines.len() {
         let failure = Failure::environment(format!(
             "{} of {} nodes confirmed a snapshot",
@@ -53,12 +55,14 @@ pub(super) async fn execute(
         let hint = "the command can be repeated; `--nodes` chooses the nodes";
         return Err(Failure { exit, ..failure }.details(lines).hint(hint));
     }
+
     // Only a sharded cluster answers with a list of shards.
     if let Some(address) = endpoints.addresses.first()
         && let Ok(Some(_)) = calls::list(*address, endpoints.attempt()).await
     {
         to_stderr("this covers only the ordinary group; the shards write their own checkpoints\n");
     }
+
     printer.print(&(lines.join("\n") + "\n"), &json!({ "nodes": nodes })).map(|()| Exit::Valid)
 }
 
@@ -76,6 +80,7 @@ async fn take(
             Err(CallError::Unknown(_)) => {}
             answered => return answered.map(|index| (before.id, index)),
         }
+
         // A large snapshot outlasts the call. Asking again now would start yet another one.
         loop {
             let progress =

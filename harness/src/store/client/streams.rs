@@ -32,6 +32,7 @@ pub(super) async fn watch(
         }
     };
     to_stderr(&format!("watching from revision {from}; Ctrl-C ends\n"));
+
     let mut was_answered = true;
     while !is_output_closed() {
         match client.store().watch(prefix.to_owned(), from).await {
@@ -51,6 +52,7 @@ pub(super) async fn watch(
                 return Err(Failure::usage("the watch was refused").details([error.message]));
             }
             Err(error) => {
+                // An outage is announced only once.
                 if was_answered {
                     was_answered = false;
                     to_stderr(&format!(
@@ -84,9 +86,11 @@ pub(super) async fn lock(
     };
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
+
     let start = Instant::now();
     let lease =
         client.change(|store| store.grant(ttl.as_millis().try_into().unwrap_or(u32::MAX))).await?;
+
     tokio::select! {
         held = hold(client, printer, name, lease, ttl, start) => {
             held?;
@@ -96,6 +100,7 @@ pub(super) async fn lock(
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
+
     client.change(|store| store.revoke(lease)).await?;
     printer.print("", &json!({"lock": name, "state": "released"})).map(|()| Exit::Valid)
 }
@@ -113,6 +118,7 @@ async fn hold(
 ) -> Result<(), Failure> {
     let mut token = None;
     let mut has_announced_wait = false;
+
     loop {
         if token.is_none() {
             token = client.change(|store| store.acquire(name.to_owned(), lease)).await?;
@@ -130,9 +136,11 @@ async fn hold(
                 None => {}
             }
         }
+
         // Renewing four times in each `ttl` leaves time to retry.
         let renewal_interval = ttl / 4;
         sleep(if token.is_some() { renewal_interval } else { PAUSE.min(renewal_interval) }).await;
+
         let asked = Instant::now();
         let expiry = renewed + ttl;
         let Ok(renewal) = timeout_at(expiry, client.store().renew(lease)).await else {

@@ -110,11 +110,14 @@ impl Playground {
                 }
                 Err(failure) => Err(failure),
             };
+
             if let Err(failure) = done {
                 terminal::failure(&failure);
                 exit = exit.worse(failure.exit);
             }
         }
+
+        // A typing mistake at a terminal is no failure. A script learns of it from the exit code.
         Ok(if std::io::stdin().is_terminal() { Exit::Valid } else { exit })
     }
 }

@@ -76,6 +76,7 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
             answer
         }))
     });
+
     let outcome = test.run();
     assert_eq!(check(&outcome, "linearizable").unwrap().verdict, Verdict::Valid, "{outcome}");
     assert_eq!(check(&outcome, "clients").unwrap().verdict, Verdict::Unknown, "{outcome}");
@@ -104,6 +105,7 @@ fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
         });
         test.configure(|request| request.keys = 1).run()
     };
+
     run(u64::MAX).assert_valid();
     let outcome = run(2);
     assert!(outcome.to_string().contains("draw → 2"), "{outcome}");
@@ -129,14 +131,17 @@ fn clients_that_hang_do_not_pile_up() {
             _ => gate.read().map(|_| Err("released".into())).unwrap(),
         }))
     };
+
     let results = Folder::new();
     let test = store().client(open).clients(40).rate(2_000).attempt(Duration::from_millis(50));
     let test = test.time(Duration::from_secs(1)).results(results.path());
     let run = std::thread::spawn(|| test.run());
+
     // The clients hang only during the work, or the run would wait for its whole recovery limit.
     assert!(comes_true(|| has_recorded(results.path(), "cluster.jsonl", "\"settle\"")));
     let opened = opened.load(Ordering::Relaxed);
     drop(closed);
+
     let outcome = run.join().unwrap();
     assert_ne!(outcome.verdict(), Verdict::Valid);
     // A thread that starts after its timeout ends at once, so the number of connections is no upper bound.

@@ -40,6 +40,7 @@ fn runs() {
     let client = "client = 'while read line; do echo nonsense; done'";
     std::fs::write(&file, format!("{}{client}", include_str!("../../store.toml"))).unwrap();
     let test = || short(Test::from_file(&file).bin(&server)).results(results.path());
+
     // The first runtime of a process opens a pipe that all later ones share.
     drop(tokio::runtime::Runtime::new());
     let before = process_state();
@@ -50,6 +51,7 @@ fn runs() {
         // Client programs are child processes, which are replaced after each wrong answer.
         assert_eq!(test().results(files.path()).run().verdict(), Verdict::Error);
     });
+
     assert!(entries(results.path()).is_empty());
     // The kernel counts a thread for a moment after it has ended.
     assert!(comes_true(|| process_state() == before), "{:#?} was {before:#?}", process_state());

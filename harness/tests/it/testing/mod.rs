@@ -74,8 +74,10 @@ fn the_planted_bug_fails_the_test_with_its_explanation() {
     std::fs::write(&file, text).unwrap();
     let test = Test::from_file(file).bin(&*SERVER).client(connect).nodes(3).workload("register");
     let outcome = test.time(Duration::from_secs(60)).seed(1).results(folder.path()).run();
+
     assert_eq!(outcome.verdict(), Verdict::Invalid, "{outcome}");
     assert!(outcome.document().seconds.run < 55.0, "the run ends at the first violation");
+
     let run = outcome.folder().unwrap().to_owned();
     let message = panic_message(|| outcome.assert_valid());
     for file in ["report.html", "counterexample.jsonl"].map(|name| run.join(name)) {

@@ -158,6 +158,7 @@ impl Simulation {
         let cluster = Cluster::new(self.behaviour, seed);
         let system = SharedSystem::Owned(Arc::new(FakeSystem::new(&request, cluster.clone())));
         let subject = Subject { system: Some(system), ..Subject::default() };
+
         let mut plan = match &self.original {
             Some(original) => recorded_plan(original, subject),
             None => Plan::resolve_for(&request, seed, subject).unwrap(),
@@ -166,6 +167,7 @@ impl Simulation {
         let folder =
             RunFolder::create(directory.path(), "simulated", &plan.workload, seed).unwrap();
         engine::write_plan(&plan, &folder).unwrap();
+
         for (time, act) in self.actions {
             let cluster = cluster.clone();
             tokio::spawn(async move {
@@ -173,6 +175,7 @@ impl Simulation {
                 act(&cluster);
             });
         }
+
         let events = Arc::<Events>::default();
         let setup = RunSetup {
             host: &Host::Test(None),
@@ -184,6 +187,7 @@ impl Simulation {
             launch: launch(cluster.clone()),
             clock: clock.clone(),
         };
+
         let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(engine::run(setup))).await;
         let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));
         let events = std::mem::take(&mut *events.0.lock());

@@ -70,6 +70,7 @@ impl ClusterState {
                 state.push(Condition::Paused(*id));
             }
         }
+
         for (link, rule) in &self.network.rules {
             if rule.holds() {
                 state.push(Condition::Held(link.from, link.to));
@@ -79,6 +80,8 @@ impl ClusterState {
                 state.extend([link.from, link.to].map(Condition::Slow));
             }
         }
+
+        // The first new condition that sets off the planted bug is the cause.
         let now = self.started.elapsed().as_secs_f64();
         let before = self.trace.during(now, now).concat();
         for condition in state.iter().filter(|condition| !before.contains(condition)) {
@@ -86,6 +89,8 @@ impl ClusterState {
                 self.trace.cause = self.set_off(*condition).map(|cause| (now, cause));
             }
         }
+
+        // A cut that has ended is the cause only if it led to a stale read. Otherwise the bug waits for the next cut.
         if let Some((_, Condition::CutOff(node))) = self.trace.cause
             && !state.contains(&Condition::CutOff(node))
         {
@@ -95,6 +100,7 @@ impl ClusterState {
                 self.trace.cause = None;
             }
         }
+
         self.trace.changes.push((now, state));
     }
 

@@ -72,6 +72,7 @@ fn a_symptom_follows_from_the_reason_and_not_from_the_message() {
         json!({"time": 6, "type": "phase", "phase": records::event::Phase::FinalReads}),
     ];
     let revived = "a token was accepted after it had become invalid";
+
     for (mut document, code, kind) in [
         (lock(r#"acquire {"lease":2} 6"#), "lease-ended-early", "a lease ended before its time"),
         (lock(&format!("{release}; {release}")), "released-twice", revived),
@@ -115,6 +116,7 @@ fn equal_reasons_are_one_symptom_in_any_words() {
         released_kind: None,
         ..lost.clone()
     };
+
     document.checks[0].message = "other words".to_owned();
     assert!(lost.is_same(&symptom(&document)) && lost.is_same(&from_old_journal));
     assert_eq!(lost.kind, symptom(&document).kind);
@@ -133,6 +135,8 @@ fn a_lock_names_the_wrong_answer_even_if_it_is_not_the_last() {
         let document = judged("lock", &format!("{LEASED}; {rest}"));
         document.checks[0].violations[0].explanation.as_ref().unwrap().culprit
     };
+
+    // The culprit is the early grant, the write with a released token, and neither of two equal releases.
     assert_eq!(culprit(r#"acquire {"lease":2} 6; renew {"lease":1} true"#), Some(4));
     assert_eq!(culprit(r#"release {"token":5} true; write {"token":5,"value":9} true"#), Some(6));
     assert_eq!(culprit(r#"release {"token":5} true; release {"token":5} true"#), None);

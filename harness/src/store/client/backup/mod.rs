@@ -31,6 +31,7 @@ pub(super) async fn execute(
     args: BackupArgs,
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("backups")?;
+
     let listen = |kind| {
         signal(kind).map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))
     };
@@ -44,6 +45,7 @@ pub(super) async fn execute(
         }
         is_stopped = true;
     };
+
     let mut source = Source::new(endpoints.addresses.clone());
     source.timeout = endpoints.timeout;
     source.follow = args.follow;
@@ -56,6 +58,7 @@ pub(super) async fn execute(
         }
         result => result.map_err(failure)?,
     };
+
     printer.print(&text::summary(&args.file, &summary), &serde_json::json!(summary))?;
     Ok(Exit::Valid)
 }

@@ -38,6 +38,7 @@ pub(super) fn summary(file: &Path, summary: &Summary) -> String {
         false => format!("revisions {first} to {last}, {keys} at the first"),
     };
     let mut text = format!("{file}: cluster {cluster}, {content}, {bytes}\n");
+
     let started = time(summary.started_us);
     let ended = time(summary.ended_us);
     let _ = writeln!(text, "  taken    {started} to {ended}, from node {node}");
@@ -48,6 +49,7 @@ pub(super) fn summary(file: &Path, summary: &Summary) -> String {
             let _ = writeln!(text, "  {role:<8} {}", ids.join(", "));
         }
     }
+
     if !summary.is_closed {
         text.push_str(
             "  open     its writer still runs or was killed; the above is what it synced\n",
@@ -67,6 +69,7 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
         let dropped = count(restored.dropped_keys, "key");
         let _ = writeln!(text, "left out {dropped} with a lease, such as locks");
     }
+
     text.push_str("stop the old nodes, and start these, each with a `--listen-client`:\n");
     for (id, data) in &restored.directories {
         let _ = write!(

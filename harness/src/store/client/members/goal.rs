@@ -175,6 +175,7 @@ impl<'a> LeaderView<'a> {
         address: Option<SocketAddr>,
     ) -> Result<NextAction, NextAction> {
         let refuse = |message, hint: String| Err(NextAction::Refuse(refusal(message, hint)));
+
         // One change promotes `new` and removes `old`. If `new` votes and `old` is still a member, an earlier attempt
         // cannot be the cause.
         if self.voters().any(|voter| voter.id == new) {
@@ -184,6 +185,7 @@ impl<'a> LeaderView<'a> {
                 Some(_) => refuse(format!("node {new} is a voter already"), hint.to_owned()),
             };
         }
+
         let leaving = self.member(old)?;
         if leaving.kind != MemberKind::Voter {
             let hint = format!(
@@ -191,6 +193,7 @@ impl<'a> LeaderView<'a> {
             );
             return refuse(format!("node {old} is a learner, not a voter"), hint);
         }
+
         let Some(learner) = self.view.member(new) else {
             let Some(address) = address.or(leaving.peer) else {
                 let hint = "name the address of the new node with `--address`".to_owned();
@@ -199,12 +202,14 @@ impl<'a> LeaderView<'a> {
             self.free_address(address, Some(old))?;
             return Ok(NextAction::Prepare(LeaderRequest::AddLearner(new, address)));
         };
+
         if let Some(address) = address {
             same_address(learner, address)?;
         }
         if !self.follows(learner) {
             return Ok(NextAction::CatchUp(new));
         }
+
         let future_voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
         self.keeps_quorum(future_voters())?;
         self.knows_who_runs(old)?;

@@ -75,6 +75,7 @@ fn best_view<'a>(survey: &'a Survey, endpoints: &Endpoints) -> Result<&'a NodeVi
 fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(), Failure> {
     let rows: Vec<MemberRow> =
         view.members.iter().map(|member| row(member, view, survey)).collect();
+
     let leader = LeaderView { impaired: &survey.impaired(view), ..LeaderView::new(view) };
     let voters = leader.voters().count();
     let needed = voters / 2 + 1;
@@ -86,6 +87,7 @@ fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(
         Some(spare) => format!("{spare} more may fail"),
         None => "no leader answered".to_owned(),
     };
+
     let is_changing = view.is_leader() && !view.is_settled;
     let changing = if is_changing { "; a change or an election is not committed yet" } else { "" };
     let table = table(HEADINGS, rows.iter().map(MemberRow::cells));
@@ -93,6 +95,7 @@ fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(
     let text = format!(
         "{table}term {term}; a quorum is {needed} of {voters} voters; {summary}{changing}\n"
     );
+
     let json = json!({
         "leader": view.is_leader().then_some(view.id),
         "term": term,
@@ -108,18 +111,21 @@ fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(
 fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));
+
     // If the member has lost entries, its own last index replaces the one that the leader remembers.
     let has_lost_entries = own.is_some() && survey.forgetful.contains(&member.id);
     let stored = match own {
         Some(own) if has_lost_entries => own.last,
         _ => member.stored,
     };
+
     let state = match own {
         _ if view.is_leader() => replication_state(member, view, has_lost_entries),
         Some(_) => "running",
         None => "silent",
     };
     let is_lag_known = view.is_leader() && member.stored > 0;
+
     MemberRow {
         id: member.id,
         kind: member.kind,

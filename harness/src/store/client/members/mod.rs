@@ -68,6 +68,7 @@ pub(super) async fn execute(
                 let hint = "the new node needs a number that no node of this cluster has ever had";
                 return Err(Failure::usage(format!("node {old} cannot replace itself")).hint(hint));
             }
+
             let goal = Goal::Replace { old, new, address };
             let view = match procedure.advance(goal).await? {
                 Milestone::Done(view, _) => view,
@@ -81,11 +82,13 @@ pub(super) async fn execute(
                     view
                 }
             };
+
             let text =
                 format!("node {new} is a voter in place of node {old}; {}", retire(old, &view));
             (text, json!({"id": new, "kind": "voter", "replaced": old}))
         }
     };
+
     json["changed"] = procedure.has_changed.into();
     let already = if procedure.has_changed { "" } else { "nothing to do: " };
     printer.print(&format!("{already}{text}\n"), &json).map(|()| Exit::Valid)

@@ -88,6 +88,7 @@ impl<'a> Procedure<'a> {
             let (address, view) = self.leader().await?;
             let required = *first_seen.entry(view.term).or_insert(view.last);
             let leader = LeaderView { view: &view, elapsed, required, impaired: &self.impaired };
+
             let (request, is_last) = match goal.next_step(leader) {
                 NextAction::Done => return Ok(Milestone::Done(view, None)),
                 NextAction::CatchUp(id) => {
@@ -105,6 +106,7 @@ impl<'a> Procedure<'a> {
                 NextAction::Prepare(request) => (request, false),
                 NextAction::Finish(request) => (request, true),
             };
+
             let why = match members::request(address, request.clone(), self.endpoints.timeout).await
             {
                 Ok(()) => {
@@ -133,6 +135,7 @@ impl<'a> Procedure<'a> {
                     why
                 }
             };
+
             let failure = Failure::environment(format!("not done: node {} refused", view.id));
             self.pause(failure.details([why]).hint(REPEAT)).await?;
         }

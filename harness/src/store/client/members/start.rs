@@ -20,12 +20,14 @@ pub(super) fn start_command(
     let (replaced, others): (Vec<_>, Vec<_>) =
         others.partition(|member| member.peer == Some(address));
     let client = args.listen_client.or(replaced.iter().find_map(|member| member.client));
+
     let mut words = ["harness", "node", "--join"].map(str::to_owned).to_vec();
     let mut flag = |name: &str, value: String| words.extend([format!("--{name}"), value]);
     flag("id", id.to_string());
     flag("data", args.data.clone().unwrap_or_else(|| format!("data-{id}")));
     flag("listen-client", client.unwrap_or((address.ip(), 0).into()).to_string());
     flag("listen-peer", address.to_string());
+
     // Name every peer, because the addresses in the log may be outdated, or missing for a founder that listens on all
     // interfaces.
     for other in others {
@@ -33,6 +35,7 @@ pub(super) fn start_command(
             flag("dial", format!("{}={peer}", other.id));
         }
     }
+
     if leader.cluster != DEFAULT_CLUSTER {
         flag("cluster", leader.cluster.to_string());
     }

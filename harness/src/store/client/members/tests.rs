@@ -83,11 +83,13 @@ fn an_obstacle_has_a_reason_and_a_remedy() {
 fn no_change_leaves_the_voters_without_a_live_majority() {
     let mut changes = 0;
     for number in 0..6_usize.pow(5) {
+        // The number's digits in base 6 give the states of the five members beside the leader.
         let others = (0..5).map(|place| char::from(b"vVlLs_"[number / 6_usize.pow(place) % 6]));
         let letters: Vec<char> = std::iter::once('v').chain(others).collect();
         let letter = |id: &u64| letters[usize::try_from(*id).unwrap() - 1];
         let view = view(&letters.iter().collect::<String>());
         let replace = |old| Goal::Replace { old, new: 6, address: None };
+
         for goal in (1..=6).flat_map(|id| [Goal::Promote(id), Goal::Remove(id), replace(id)]) {
             let mut voters: Vec<u64> = (1..=6).filter(|id| "vVs".contains(letter(id))).collect();
             match step(goal, &view) {
@@ -98,6 +100,7 @@ fn no_change_leaves_the_voters_without_a_live_majority() {
                 NextAction::Finish(LeaderRequest::SetVoters(ids)) => voters = ids,
                 _ => continue,
             }
+
             let live = voters.iter().filter(|id| "vl".contains(letter(id))).count();
             assert!(2 * live > voters.len(), "{goal:?} with {letters:?}");
             changes += 1;
@@ -122,6 +125,8 @@ fn a_voter_that_answers_but_cannot_write_does_not_count() {
     view.members[0].stored = 8;
     view.members[1].stored = 8;
     view.members[2].stored = 7;
+
+    // Node 3 has stored 7 entries. It does not count if 8 are required, or if it is impaired.
     for (required, impaired, is_allowed) in [(7, &[][..], true), (8, &[], false), (7, &[3], false)]
     {
         let leader = LeaderView { required, impaired, ..LeaderView::new(&view) };
@@ -158,6 +163,7 @@ fn a_new_node_gets_the_settings_of_the_leader_and_the_addresses_of_the_old_node(
 #[test]
 fn with_shards_a_removal_waits_until_a_voter_answers_or_counts_as_silent() {
     let mut view = NodeView { shards: Some(4), ..view("vvvvv") };
+    // Node 2 has answered since the command began, has not answered yet, or counts as silent.
     for (silent_ms, waits) in [(10, false), (500, true), (5000, false)] {
         view.members[1].silent = Some(Duration::from_millis(silent_ms));
         let leader = LeaderView { elapsed: Duration::from_millis(100), ..LeaderView::new(&view) };
