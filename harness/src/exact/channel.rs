@@ -192,13 +192,13 @@ mod tests {
     #[test]
     fn the_host_reads_what_was_written_and_trusts_no_length() {
         let channel = Channel::create(&"job", Some(Duration::MAX)).unwrap();
-        assert_eq!(channel.get(Word::Stop), NEVER);
+        assert_eq!(channel.get(Word::Stop), NEVER, "a time that is too large means no stop");
         assert_eq!(channel.receive::<String>().unwrap(), "job");
 
         channel.write_archive(|out| out.write_all(b"files")).unwrap();
         assert_eq!(&channel.archive().unwrap()[..], b"files");
 
         channel.set(Word::ArchiveBytes, SIZE);
-        assert!(channel.archive().is_err());
+        assert!(channel.archive().is_err(), "the claimed length does not fit into the channel");
     }
 }

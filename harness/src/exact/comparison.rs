@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn a_replay_that_differs_shows_its_first_different_event() {
         let old = ("a\nb\nc\n", "log\n", true);
-        assert_eq!(compare(old, old, None), None);
+        assert_eq!(compare(old, old, None), None, "equal runs have no difference");
 
         // The headers differ too, but the first different event is shown.
         let found = compare(old, ("later\nx\ny\n", "other\n", true), None).unwrap();
@@ -215,13 +215,16 @@ mod tests {
     #[test]
     fn only_a_run_that_was_cut_short_may_be_shorter() {
         let whole = ("a\nb\n", "log\n", true);
-        assert_eq!(compare(whole, ("a\n", "", false), None), None);
-        assert_eq!(compare(("a\n", "", false), whole, None), None);
+        assert_eq!(compare(whole, ("a\n", "", false), None), None, "the replay was cut short");
+        assert_eq!(compare(("a\n", "", false), whole, None), None, "the original was cut short");
         assert_eq!(
             compare(whole, ("a\n", "log\n", true), None).unwrap().replayed,
             "the end of the file"
         );
-        assert!(compare(whole, ("x\n", "", false), None).is_some());
+        assert!(
+            compare(whole, ("x\n", "", false), None).is_some(),
+            "a short run must still be a prefix"
+        );
     }
 
     #[test]
@@ -248,9 +251,9 @@ mod tests {
 
         // A whole replay must be equal, and a stopped one a prefix.
         assert!(is_exact("header\na\nb\n", Some(1)) && is_exact("header\na\n", None));
-        assert!(!is_exact("header\na\nc\n", Some(1)));
-        assert!(!is_exact("header\na\nb\n", Some(255)));
-        assert!(!is_exact("header\n", None));
+        assert!(!is_exact("header\na\nc\n", Some(1)), "an event differs");
+        assert!(!is_exact("header\na\nb\n", Some(255)), "the exit code differs");
+        assert!(!is_exact("header\n", None), "no event was compared");
     }
 
     #[test]

@@ -163,7 +163,10 @@ mod tests {
             b"kernel/fs/fuse/fuse.ko\nkernel/drivers/net/veth.ko\n",
         );
         write("lib/modules/9.9-test/kernel/drivers/net/tun.ko", b"plain");
-        assert!(kernel.modules().unwrap_err().message.contains("overlay.ko"));
+        assert!(
+            kernel.modules().unwrap_err().message.contains("overlay.ko"),
+            "overlay is neither built in nor present"
+        );
 
         let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         packed.write_all(b"packed").unwrap();

@@ -109,8 +109,14 @@ mod tests {
         };
         let hints = ["the machine lacks a".to_owned()];
 
-        assert!(is_excused(&[CheckName::Crashes, CheckName::Recovery], &hints));
-        assert!(!is_excused(&[CheckName::Crashes, CheckName::Linearizable], &hints));
+        assert!(
+            is_excused(&[CheckName::Crashes, CheckName::Recovery], &hints),
+            "a missing file can crash a node and keep it from serving"
+        );
+        assert!(
+            !is_excused(&[CheckName::Crashes, CheckName::Linearizable], &hints),
+            "no missing file explains a wrong answer"
+        );
         // An excuse needs both a missing file and a failure.
         assert!(!is_excused(&[CheckName::Crashes], &[]) && !is_excused(&[], &hints));
     }

@@ -127,7 +127,7 @@ mod tests {
         let terminal = Terminal::new(true);
         let screen = Screen::new(&terminal, true);
 
-        assert!(!screen.relay(&line));
+        assert!(!screen.relay(&line), "a line of progress is not kept in the console's file");
         assert_eq!(*screen.work.borrow(), Some(progress));
         // Any other line is kept.
         assert!(screen.relay("Kernel panic") && screen.relay("| short"));

@@ -396,7 +396,11 @@ mod tests {
 
             let text = compose_file(&found, file.to_str().unwrap(), &new, true);
             let keys: serde_json::Value = toml::from_str(&text).unwrap();
-            assert_eq!([&keys["compose"], &keys["nodes"][0]], ["../a \"b\".yaml", "db"]);
+            assert_eq!(
+                [&keys["compose"], &keys["nodes"][0]],
+                ["../a \"b\".yaml", "db"],
+                "the path is relative to the new folder, and its quotes survive"
+            );
             // A built-in system needs neither a client nor a port.
             assert_eq!(
                 [keys["client"].is_array(), keys["ports"]["client"] == 7],

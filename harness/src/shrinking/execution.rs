@@ -225,7 +225,7 @@ impl<'a> RealTrials<'a> {
 
         // A run that began before a failed one and never ended was overtaken, which the log must know.
         for (position, began) in unfinished {
-            if last_failed[position] > Some(began) {
+            if last_failed[position].is_some_and(|failed_began| failed_began > began) {
                 let setup = self.setup(&trials[position], position);
                 self.log.keep_overtaken(self.run, self.wanted, &setup);
             }

@@ -340,7 +340,7 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         });
-        assert_eq!(Vec::from_iter(shown), [31, 62]);
+        assert_eq!(Vec::from_iter(shown), [31, 62], "62 s are two episodes of equal length");
     }
 
     #[test]

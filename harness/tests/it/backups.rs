@@ -48,5 +48,8 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
     drop(old);
     let (_new, client) = single_node(&place, "--data new/node-1");
     assert_eq!(place.harness(&format!("{client} get a")).stdout, "2\n");
-    assert!(revision(&format!("{client} put b 1 --json")) > 1 << 50);
+    assert!(
+        revision(&format!("{client} put b 1 --json")) > 1 << 50,
+        "a restore jumps far beyond any revision that the old cluster gave out"
+    );
 }

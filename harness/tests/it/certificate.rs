@@ -29,10 +29,11 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
         }
         let index = open[&process];
         let observed = event["type"] == "ok" || event["error"] == "mismatch";
-        match observed {
-            true => drop((calls.get_mut(&index).unwrap().1 = Some(event), due.insert(index))),
-            false if event["type"] == "fail" => drop(calls.remove(&index)),
-            false => {}
+        if observed {
+            calls.get_mut(&index).unwrap().1 = Some(event);
+            due.insert(index);
+        } else if event["type"] == "fail" {
+            calls.remove(&index);
         }
     }
 
@@ -189,7 +190,10 @@ fn the_replayer_refuses_what_is_not_a_certificate() {
 
     let three = read_after_two_writes("3");
     let seven = read_after_two_writes("7");
-    assert!(replay(&three, &good).is_err() && replay(&seven, &good).is_ok());
+    assert!(
+        replay(&three, &good).is_err() && replay(&seven, &good).is_ok(),
+        "the order explains only the read of 7"
+    );
 }
 
 #[test]

@@ -174,16 +174,28 @@ fn a_failed_compare_and_set_observes_only_when_told() {
     ]);
     place.file("ours.jsonl", &text);
     place.file("foreign.jsonl", text.replace(",\"error\":\"mismatch\"", ""));
-    assert_eq!(place.harness("check ours.jsonl").code, 1);
-    assert_eq!(place.harness("check foreign.jsonl").code, 0);
-    assert_eq!(place.harness("check foreign.jsonl --cas-fail-observes").code, 1);
+    assert_eq!(
+        place.harness("check ours.jsonl").code,
+        1,
+        "the mismatch contradicts the write of 3"
+    );
+    assert_eq!(
+        place.harness("check foreign.jsonl").code,
+        0,
+        "a failure without that error says nothing about the value"
+    );
+    assert_eq!(
+        place.harness("check foreign.jsonl --cas-fail-observes").code,
+        1,
+        "the flag makes every failure a mismatch"
+    );
 }
 
 #[test]
 fn the_initial_value_can_be_given() {
     let place = Place::new();
     place.file("h.jsonl", history(&[(0, "read", "null", "ok", "0", 0, 10)]));
-    assert_eq!(place.harness("check h.jsonl").code, 1);
+    assert_eq!(place.harness("check h.jsonl").code, 1, "no operation wrote 0");
     assert_eq!(place.harness("check h.jsonl --initial 0").code, 0);
 }
 

@@ -142,10 +142,14 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
     let first = lock();
     let old = token(&first);
     let second = lock();
-    assert_eq!(write(&old), 0);
+    assert_eq!(write(&old), 0, "the first client holds the lock");
 
     first.signal(Signal::SIGINT);
-    assert_eq!([write(&token(&second)), write(&old)], [0, 1]);
+    assert_eq!(
+        [write(&token(&second)), write(&old)],
+        [0, 1],
+        "only the token of the new holder is accepted"
+    );
 }
 
 #[test]

@@ -159,7 +159,11 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
     assert_eq!(fixture.left_behind(), "");
     let folder =
         docker(&format!("volume inspect --format {{{{.Mountpoint}}}} {}", fixture.name)).unwrap();
-    assert_eq!(std::fs::read_dir(folder).map_or(0, Iterator::count), 0);
+    assert_eq!(
+        std::fs::read_dir(folder).map_or(0, Iterator::count),
+        0,
+        "the run wrote nothing into the user's volume"
+    );
 }
 
 #[test]

@@ -153,7 +153,8 @@ async fn every_node_serves_every_operation() {
     for node in cluster.deployment.nodes() {
         let value = i64::from(node.0);
         let mut pinned = cluster.client(Route::Node(node));
-        let before = value - 1 - i64::from(node.0 == 1);
+        // The previous node left its own number, and the first write left -1.
+        let before = if node.0 == 1 { -1 } else { value - 1 };
         assert_eq!(eventually(&mut *pinned, read(key)).await, KvAnswer::Value(Some(before)));
         assert_eq!(eventually(&mut *pinned, cas(key, before, value)).await, KvAnswer::Swapped);
         assert_eq!(eventually(&mut *pinned, cas(key, before, value)).await, KvAnswer::Mismatch);
@@ -202,7 +203,7 @@ async fn a_killed_node_comes_back_with_its_data_on_other_ports() {
     assert_eq!((exits[0].pid, &exits[0].cause), (pid, &ExitCause::Fault));
     let ready =
         deployment.node_events(0).into_iter().filter(|c| matches!(c, NodeEvent::Ready { .. }));
-    assert_eq!(ready.count(), 4);
+    assert_eq!(ready.count(), 4, "three first starts and one restart");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -239,7 +240,7 @@ async fn an_exit_that_nobody_asked_for_is_unexplained() {
 
     let exit = cluster.deployment.exits().remove(0);
     assert_eq!((exit.node, &exit.cause), (node, &ExitCause::Unexplained));
-    assert_eq!(exit.status, ExitStatus::Signal(6));
+    assert_eq!(exit.status, ExitStatus::Signal(6), "SIGABRT is signal 6");
     assert!(exit.log.iter().any(|line| line.contains("listening")), "{:?}", exit.log);
 }
 

@@ -112,6 +112,7 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     let supervisor = record["guardian_pid"].as_u64().unwrap();
     let root = place.directory.path().display().to_string();
     let mounts = std::fs::read_to_string(format!("/proc/{supervisor}/mounts")).unwrap();
+    // Each of three nodes has a mount.
     assert_eq!(mounts.lines().filter(|line| line.contains(&root)).count(), 3, "{mounts}");
     assert!(who_sees(&root) >= 5, "supervisor, disks and nodes");
 

@@ -247,7 +247,11 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
 
     let left = Left::of(harness.wait_with_output().unwrap());
     assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
-    assert_eq!(place.latest("verdict.json")["checks"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        place.latest("verdict.json")["checks"].as_array().unwrap().len(),
+        1,
+        "the error is the only check"
+    );
     let again = place.harness("check results/latest");
     assert!(again.code == 255 && format!("{again:?}").contains("the host b was lost"), "{again:?}");
     await_clean_hosts(&place);

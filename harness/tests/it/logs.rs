@@ -41,7 +41,11 @@ fn logs_are_merged_by_time_and_filtered() {
     ];
 
     assert_eq!(logged(&place, ""), all);
-    assert_eq!(logged(&place, "--around violation"), [all[1], all[2], all[4]]);
+    assert_eq!(
+        logged(&place, "--around violation"),
+        [all[1], all[2], all[4]],
+        "lines near 2.9 s, and the line without a time"
+    );
     assert_eq!(logged(&place, "--node n1,n2 --from 2885ms --to 8s"), [all[2]]);
     assert_eq!(logged(&place, "--grep (?i)^F|one"), [all[0], all[3]]);
 

@@ -29,10 +29,17 @@ fn a_stale_read_is_measured_and_judged_by_the_promise() {
     assert_eq!(weak.code, 0, "{weak:?}");
     assert!(weak.stdout.contains("consistency   valid"), "{weak:?}");
     assert!(weak.stdout.contains("stale reads: 1 of 1"), "{weak:?}");
-    assert!(!place.directory.path().join("order.jsonl").exists());
+    assert!(
+        !place.directory.path().join("order.jsonl").exists(),
+        "a weaker model has no order to certify"
+    );
 
     place.file("h.edn", STALE.replace(":read", ":read :final? true"));
-    assert_eq!(place.harness("check h.edn --consistency eventual").code, 1);
+    assert_eq!(
+        place.harness("check h.edn --consistency eventual").code,
+        1,
+        "a final read must not be stale"
+    );
 }
 
 #[test]
@@ -55,6 +62,14 @@ fn a_run_of_a_causal_store_is_valid_and_ends_with_final_reads() {
         "run --system store.toml --faults none --min-time 1s --clients 6 --keys 2+ --fail-fast",
     );
     assert!(place.read("results/latest/history.jsonl").contains(r#""value":"final""#));
-    assert_eq!(place.harness("check results/latest --consistency eventual").code, 0);
-    assert_eq!(place.harness("check results/latest --consistency linearizable").code, 1);
+    assert_eq!(
+        place.harness("check results/latest --consistency eventual").code,
+        0,
+        "a causal store converges"
+    );
+    assert_eq!(
+        place.harness("check results/latest --consistency linearizable").code,
+        1,
+        "its replicas answer with stale values"
+    );
 }

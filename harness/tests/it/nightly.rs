@@ -62,7 +62,11 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     place.file("plan.toml", plan("partition"));
     let left = place.harness("nightly plan.toml --json");
     assert!(left.stderr.split_once("Running").unwrap().0.contains("cannot run"), "{left:?}");
-    assert_eq!((left.code, &left.json()["not_run"]), (2, &json!(17)));
+    assert_eq!(
+        (left.code, &left.json()["not_run"]),
+        (2, &json!(17)),
+        "half of 18 runs cannot run, and the budget leaves time for one of the others"
+    );
 }
 
 #[test]
@@ -116,7 +120,11 @@ fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     let planted =
         verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
-    assert_eq!(place.harness("shrink results/latest").code, 254);
+    assert_eq!(
+        place.harness("shrink results/latest").code,
+        254,
+        "a run that passed has nothing to shrink"
+    );
 }
 
 #[test]

@@ -72,7 +72,11 @@ fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
         assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
         assert_eq!(receipt(&place, 1)["reason"], "n1 lost its data, and has caught up");
     }
-    assert_eq!(place.read("system/n1"), "prepare\n".repeat(4));
+    assert_eq!(
+        place.read("system/n1"),
+        "prepare\n".repeat(4),
+        "each of two runs prepares the node at its start and after the wipe"
+    );
 }
 
 #[test]

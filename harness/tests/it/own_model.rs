@@ -63,10 +63,13 @@ fn the_example_is_valid_and_its_folder_starts_no_program() {
     assert_ends(&place.harness("report results/latest -o -"), 0, "--model PATH");
     assert_eq!(place.harness("logs results/latest").code, 0);
     let started = place.directory.path().join("started");
-    assert!(!started.exists());
+    assert!(
+        !started.exists(),
+        "judging, reporting and reading logs start no program that the folder names"
+    );
 
     assert_ends(&place.harness("run --replay results/latest"), 254, "the model new/model.py ended");
-    assert!(started.exists());
+    assert!(started.exists(), "a replay does start it");
 }
 
 #[test]

@@ -28,6 +28,7 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
     );
 
     let receipts = place.read("results/latest/faults.jsonl");
+    // Each of the four faults had an effect.
     assert_eq!(receipts.matches("\"effective\":true").count(), 4, "{receipts}");
     let packets = &place.latest("network.json")["packets"];
     assert!(packets["held"].as_u64() > Some(0) && packets["turned_back"] == 0, "{packets}");
@@ -131,7 +132,11 @@ fn a_node_and_its_probe_return_on_a_new_machine() {
     });
 
     assert!(receipts().contains(r#""not_simulated":[],"restarted":[{"#), "{}", receipts());
-    assert_eq!((boots("node.boots").len(), boots("node.boots")), (2, boots("probe.boots")));
+    assert_eq!(
+        (boots("node.boots").len(), boots("node.boots")),
+        (2, boots("probe.boots")),
+        "the node saw two boots, and the probe saw the same two"
+    );
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
     let remarks = whole.explanation.as_mut().unwrap().reasons.split_off(shared);
     assert!(remarks.len() <= 1, "{remarks:?}");
 
-    assert_eq!(whole.operations.len(), 2);
+    assert_eq!(whole.operations.len(), 2, "the proof needs only the two reads");
     assert_eq!(whole.sentences, ["30 (read by c1), plus nothing, cannot be 12."]);
     assert_eq!(again, whole);
 }

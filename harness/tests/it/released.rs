@@ -23,7 +23,11 @@ fn a_deprecated_input_shows_a_damaged_record() {
         let (document, _) = judge(&input, &options).unwrap();
         document.checks.iter().find(|check| check.name == "assertions").map(|check| check.verdict)
     };
-    assert_eq!(assertions_of(CheckInput::from_folder(&folder).unwrap()), None);
+    assert_eq!(
+        assertions_of(CheckInput::from_folder(&folder).unwrap()),
+        None,
+        "the stored run has no assertions"
+    );
 
     fs::write(copy.path().join("assertions.jsonl"), "{\"assertions\":99}\n").unwrap();
     assert_eq!(assertions_of(CheckInput::from_folder(&folder).unwrap()), Some(Verdict::Unknown));
@@ -47,6 +51,10 @@ fn a_sole_writer_needs_a_recent_write_and_a_refusal_by_another_node() {
     service.add(Some(NodeId(2)), is_write, Kind::Ok, at(5000));
     service.add(Some(NodeId(1)), is_write, Kind::Fail, at(5200));
     assert_eq!(service.sole_writer(at(5300)), None, "both nodes have written lately");
-    assert_eq!(service.sole_writer(at(5700)), Some(NodeId(2)));
+    assert_eq!(
+        service.sole_writer(at(5700)),
+        Some(NodeId(2)),
+        "n1 has refused, and its last write is no longer recent"
+    );
     assert_eq!(service.sole_writer(at(6100)), None, "the last write is too old");
 }

@@ -63,7 +63,11 @@ fn an_exported_history_is_judged_and_reported_like_the_original() {
     assert!(checked.ends_with("Report harness report h.edn --independent\n"), "{checked}");
     assert_eq!(place.harness("report h.edn --independent").code, 0);
     assert!(place.read("h.edn.report.html").contains(&format!("<h1>{HEADLINE}")));
-    assert_eq!(place.harness("report h.edn --independent -o ./h.edn").code, 254);
+    assert_eq!(
+        place.harness("report h.edn --independent -o ./h.edn").code,
+        254,
+        "the report must not overwrite its input"
+    );
 
     place.file("proof", written(&place, "h.edn --independent --as counterexample"));
     assert_eq!(place.harness("check proof").code, 1);

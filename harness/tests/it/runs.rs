@@ -235,7 +235,7 @@ fn the_second_signal_leaves_no_process() {
     run.signal(SIGINT);
     // The kernel may merge two signals of the same kind.
     run.signal(SIGTERM);
-    assert_eq!(run.exit_code(), Some(130));
+    assert_eq!(run.exit_code(), Some(130), "130 means interrupted");
     place.await_nothing_left();
 }
 
@@ -289,7 +289,11 @@ fn a_signal_ends_all_runs_of_a_parallel_series() {
         run.signal(sent);
         assert_eq!(run.exit_code(), code);
         place.await_nothing_left();
-        assert_eq!(with("verdict.json", "linearizable") >= runs, sent == SIGINT);
+        assert_eq!(
+            with("verdict.json", "linearizable") >= runs,
+            sent == SIGINT,
+            "only runs that were interrupted in good order get a verdict"
+        );
     }
 }
 
@@ -357,5 +361,9 @@ fn workloads_for_stores_run_and_find_their_bugs() {
 
     assert_eq!(run("append --bug transaction-at-leader --time 5m --fail-fast"), 1);
     assert_eq!(place.verdict_of("isolation"), "invalid");
-    assert_eq!(run("kv --bug transaction-at-leader"), 254);
+    assert_eq!(
+        run("kv --bug transaction-at-leader"),
+        254,
+        "kv has no transactions, so it cannot show this bug"
+    );
 }

@@ -143,7 +143,7 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
     assert!(is_mostly_stopped, "stopped in {stopped} of {looks} looks");
 
     supervisor.ration(NodeId(1), None).unwrap();
-    assert_eq!(looks_stopped(pid), 0);
+    assert_eq!(looks_stopped(pid), 0, "without a share, the process is never stopped");
 
     supervisor.ration(NodeId(1), Some(ration)).unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
@@ -263,7 +263,7 @@ fn exits_are_told_once_and_before_the_wait_for_them_ends() {
     assert_eq!(exits.try_recv(), Ok(exit));
     assert_eq!(exit.status, ExitStatus::Code(3));
     supervisor.close().unwrap();
-    assert!(exits.try_recv().is_err());
+    assert!(exits.try_recv().is_err(), "the exit is reported only once");
 }
 
 #[test]

@@ -298,7 +298,11 @@ fn a_bank_shows_the_read_that_is_wrong() {
         assert_eq!(left.code, code, "{read}: {left:?}");
         assert!(left.stdout.contains(shown), "{shown}: {}", left.stdout);
     }
-    assert_eq!(place.harness("check h.edn --workload bank-overdraft").code, 0);
+    assert_eq!(
+        place.harness("check h.edn --workload bank-overdraft").code,
+        0,
+        "the last history is wrong only by its negative balance"
+    );
 }
 
 /// If all reads of unwritten values return the same value, that may be the registers' initial value.
@@ -312,8 +316,8 @@ fn the_first_value_of_registers_may_be_open() {
     let left = place.harness("check h.edn");
     assert_eq!(left.code, 2, "{left:?}");
     assert!(left.stdout.contains("`--initial 0` if every key held 0 at first"), "{left:?}");
-    assert_eq!(place.harness("check h.edn --initial 0").code, 0);
-    assert_eq!(place.harness("check h.edn --initial null").code, 1);
+    assert_eq!(place.harness("check h.edn --initial 0").code, 0, "the read saw the initial value");
+    assert_eq!(place.harness("check h.edn --initial null").code, 1, "no transaction wrote 0");
 }
 
 #[test]

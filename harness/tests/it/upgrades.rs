@@ -52,6 +52,7 @@ fn a_node_keeps_its_variant_through_a_kill() {
     let log = place.read("results/latest/nodes/n1/log");
     let starts =
         Vec::from_iter(log.lines().filter_map(|line| Some(line.split_once("started ")?.1)));
+    // The first start, the upgrade, and the restart after the kill.
     assert_eq!(starts, ["1", "2", "2"], "{log}");
     // The node takes the format that it reports from its configuration file.
     let receipts = place.read("results/latest/faults.jsonl");

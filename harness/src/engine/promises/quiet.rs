@@ -117,7 +117,11 @@ mod tests {
         });
 
         tokio::time::sleep(RESUME_LIMIT).await;
-        assert_eq!(*looks.lock(), 1);
+        assert_eq!(
+            *looks.lock(),
+            1,
+            "without a request, the faults are looked at only once, at the start"
+        );
 
         periods.request(PathBuf::new(), RESUME_LIMIT, None);
         // The period lasts for `RESUME_LIMIT`, so the first look falls inside it and the second after it.
@@ -142,12 +146,32 @@ mod tests {
 
         std::fs::write(&ticket, "").unwrap();
         periods.request(ticket.clone(), Duration::from_secs(5), Some(7));
-        assert_eq!([step(0, false), step(1, true)], [(true, true, false); 2]);
-        assert_eq!(step(2, false), (true, false, false));
+        assert_eq!(
+            [step(0, false), step(1, true)],
+            [(true, true, false); 2],
+            "the request holds back faults at once, but the period has not begun"
+        );
+        assert_eq!(
+            step(2, false),
+            (true, false, false),
+            "the heal begins the period and removes the ticket"
+        );
 
         periods.request(ticket.clone(), Duration::from_secs(1), None);
-        assert_eq!([step(3, false), step(6, false)], [(true, false, false); 2]);
-        assert_eq!([step(7, false), step(8, true)], [(false, false, false), (false, false, true)]);
-        assert_eq!([7, 7].map(|execution| periods.take_asker(execution)), [true, false]);
+        assert_eq!(
+            [step(3, false), step(6, false)],
+            [(true, false, false); 2],
+            "the shorter request does not end the period early"
+        );
+        assert_eq!(
+            [step(7, false), step(8, true)],
+            [(false, false, false), (false, false, true)],
+            "the period ends 5 s after the heal, and then a fault comes"
+        );
+        assert_eq!(
+            [7, 7].map(|execution| periods.take_asker(execution)),
+            [true, false],
+            "an asker is reported only once"
+        );
     }
 }

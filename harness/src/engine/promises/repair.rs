@@ -125,7 +125,11 @@ mod tests {
         }
 
         let deep = format!(r#"{{"b":{}{},"a":1}}"#, "[".repeat(500), "]".repeat(500));
-        assert_eq!(parsed(deep.as_bytes()).as_deref(), Some("1"));
+        assert_eq!(
+            parsed(deep.as_bytes()).as_deref(),
+            Some("1"),
+            "a value that is too deep does not hide the next field"
+        );
     }
 
     #[test]

@@ -350,7 +350,11 @@ mod tests {
             let Observed::Replica { index, differing, .. } = observation else {
                 panic!("{observation:?}")
             };
-            assert_eq!((index, differing.len()), (5, 0));
+            assert_eq!(
+                (index, differing.len()),
+                (5, 0),
+                "every node has caught up to index 5 with the same data"
+            );
         }
     }
 

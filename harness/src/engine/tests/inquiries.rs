@@ -120,14 +120,14 @@ fn a_key_is_not_written_after_a_wrong_answer() {
 
     let history = run.lines("history.jsonl");
     let violations = &run.check("linearizable").violations;
-    assert!(violations.len() > 3);
+    assert!(violations.len() > 3, "several keys got a wrong answer");
     for violation in violations {
         let key = violation.key.as_deref().unwrap();
         let seen = violation.operations.iter().filter_map(|row| row.completed).max().unwrap();
         let mut later = history.iter().filter(|event| event["time"].as_u64() > Some(seen.0));
         let change = later
             .find(|event| event["key"] == key && event["type"] == "invoke" && event["f"] != "read");
-        assert_eq!(change, None);
+        assert_eq!(change, None, "no change was invoked after the wrong answer");
     }
 }
 

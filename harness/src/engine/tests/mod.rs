@@ -107,8 +107,8 @@ async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
     let workload = workloads::by_name("kv").unwrap();
     let settled = settle::settle(&context, workload, &nodes(), LIMIT).await.unwrap();
 
-    assert_eq!(settled.late, [NodeId(2), NodeId(3)]);
-    assert!(settled.first_ok.unwrap() < Duration::from_millis(10));
+    assert_eq!(settled.late, [NodeId(2), NodeId(3)], "n2 refuses, and n3 never answers");
+    assert!(settled.first_ok.unwrap() < Duration::from_millis(10), "n1 serves at once");
     assert!(start.elapsed() >= LIMIT && start.elapsed() < LIMIT + Duration::from_secs(4));
 
     let events = context.recorder.events_from(0);
@@ -125,7 +125,11 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
         |key: usize| Invocation { f: "read", key: Some(format!("k{key}")), value: Value::Null };
     let keys = (0..20).map(read).collect();
     let read = final_reads::final_reads(&context, &nodes(), keys, LIMIT, None).await.unwrap();
-    assert_eq!(read, final_reads::ReadCounts { ok: 20, asked: 60 });
+    assert_eq!(
+        read,
+        final_reads::ReadCounts { ok: 20, asked: 60 },
+        "each of 20 keys is asked of three nodes, and only n1 answers"
+    );
     assert!(start.elapsed() < LIMIT + Duration::from_secs(4));
 
     let asked = context.recorder.events_from(0);
@@ -149,7 +153,7 @@ async fn one_key_that_no_node_serves_is_read_for_the_whole_patience() {
 async fn several_keys_that_are_served_late_are_all_read() {
     let keys = ["a", "b", "c"].map(|key| Invocation::on_key("read", key, Value::Null)).into();
     let read = final_reads::final_reads(&context(), &[NodeId(5)], keys, LIMIT, Some(LIMIT)).await;
-    assert_eq!(read.unwrap().ok, 3);
+    assert_eq!(read.unwrap().ok, 3, "n5 begins to serve within the patience");
 }
 
 #[tokio::test(start_paused = true)]

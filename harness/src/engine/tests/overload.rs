@@ -76,7 +76,7 @@ fn a_chosen_rate_and_a_rate_that_works_are_kept() {
     for system in [slow_system(), Simulation::of_file("").with_default_rate()] {
         // The rate is settled before the planned time begins.
         let run = system.run(&format!("{FLAGS} --time 5s"));
-        assert_eq!(recorded_rate(&run), 500);
+        assert_eq!(recorded_rate(&run), 500, "the rate was not lowered");
         assert!(!warnings(&run).contains("operations a second"), "{}", warnings(&run));
     }
 }
@@ -89,6 +89,6 @@ fn the_rate_is_kept_if_writes_are_slow_without_load() {
         if is_of_work && !is_read { Reply::Slow(Duration::from_secs(9)) } else { Reply::Serve }
     });
     let run = system.with_default_rate().run(FLAGS);
-    assert_eq!(recorded_rate(&run), 500);
+    assert_eq!(recorded_rate(&run), 500, "a lower rate would not make the writes faster");
     assert!(warnings(&run).contains("so the rate was kept"), "{}", warnings(&run));
 }

@@ -38,7 +38,10 @@ fn a_limit_that_is_missed_between_two_faults_is_a_violation() {
     assert!(run.judge_again().checks.contains(run.check("recovery")));
 
     let fast = late_node(SECOND * 15).schedule(TWO_FAULTS).fail_fast().run("--time 28s");
-    assert!(fast.expect(Exit::Invalid).took < SECOND * 16);
+    assert!(
+        fast.expect(Exit::Invalid).took < SECOND * 16,
+        "the run ends when the limit is missed, and not after its 28 s"
+    );
 }
 
 #[test]
@@ -74,9 +77,17 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
 
         let exact = run("--time 4s");
         let open = run("--min-time 4s").expect(Exit::Valid);
-        assert_eq!(exact.check("coverage").verdict, Verdict::Unknown);
-        assert_eq!(exact.verdict().seconds.work as u64, 4);
-        assert_eq!([has_gone_on(&exact), has_gone_on(&open)], [false, true]);
+        assert_eq!(
+            exact.check("coverage").verdict,
+            Verdict::Unknown,
+            "4 s are too short for three classes"
+        );
+        assert_eq!(exact.verdict().seconds.work as u64, 4, "`--time` is exact");
+        assert_eq!(
+            [has_gone_on(&exact), has_gone_on(&open)],
+            [false, true],
+            "only `--min-time` lets the run go on"
+        );
     }
 }
 
@@ -136,7 +147,11 @@ fn a_lost_node_ends_the_run_unless_the_others_are_still_tested() {
 #[test]
 fn a_written_schedule_is_played_to_its_end() {
     let run = Simulation::default().schedule(TWO_FAULTS).run("--min-time 1s --rate 10");
-    assert_eq!(run.expect(Exit::Valid).verdict().seconds.work as u64, 26);
+    assert_eq!(
+        run.expect(Exit::Valid).verdict().seconds.work as u64,
+        26,
+        "the last fault of the schedule ends after 26 s"
+    );
 }
 
 #[test]

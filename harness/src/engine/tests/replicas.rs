@@ -67,7 +67,11 @@ fn a_run_waits_for_a_node_to_rejoin_for_as_long_as_the_system_claims() {
     };
 
     let claim = "recovery_limit = '10s'";
-    assert_eq!(outside_until(claim, 12).expect(Exit::Valid).took.as_secs(), 12);
+    assert_eq!(
+        outside_until(claim, 12).expect(Exit::Valid).took.as_secs(),
+        12,
+        "the run ends as soon as n2 has rejoined"
+    );
     // Without a claimed limit, a node that stays outside breaks no promise.
     outside_until("", 99).expect(Exit::Unknown);
     let run = outside_until(claim, 99).expect(Exit::Invalid);

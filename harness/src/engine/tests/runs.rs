@@ -79,7 +79,7 @@ fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
             assert!(once.0 == again.0, "`--faults {faults} --seed {seed}` has two histories");
             once.0
         });
-        assert!(first != other);
+        assert!(first != other, "another seed gives another history");
     }
 }
 
@@ -121,7 +121,7 @@ fn the_run_waits_for_a_replica_that_lags() {
         .at(SECOND * 8, |cluster| cluster.set_lagging(N2, false))
         .run("--faults none --time 5s");
     assert_eq!(run.check("replicas").verdict, Verdict::Valid);
-    assert_eq!(run.took.as_secs(), 8);
+    assert_eq!(run.took.as_secs(), 8, "the run ends when n2 catches up, 3 s after the work");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
         ValueError: the log is damaged\n";
     let system = Simulation::of_file("").at(SECOND * 6, move |cluster| cluster.crash(N2, log));
     let run = system.fail_fast().run("--faults none --time 90s").expect(Exit::Invalid);
-    assert_eq!(run.took.as_secs(), 6);
+    assert_eq!(run.took.as_secs(), 6, "the run ends with the crash");
 
     let crashes = run.check("crashes");
     assert_eq!(crashes.verdict, Verdict::Invalid);
@@ -214,7 +214,11 @@ fn the_second_signal_leaves_at_once() {
 
     let once = system().run("--time 60s").expect(Exit::Interrupted);
     assert!(once.events.contains(&(SECOND, Event::Stopping)));
-    assert_eq!((once.took.as_secs(), once.check("linearizable").verdict), (3, Verdict::Valid));
+    assert_eq!(
+        (once.took.as_secs(), once.check("linearizable").verdict),
+        (3, Verdict::Valid),
+        "the run waits for the restart of 3 s, and then judges"
+    );
     assert!(once.check("recovery").message.starts_with("the run was stopped early"));
 
     let twice = system().at(SECOND * 2, Cluster::interrupt).run("--time 60s");
@@ -233,5 +237,9 @@ fn a_short_spell_of_refusals_in_the_final_reads_does_not_spoil_a_pass() {
         let number = count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         if (last - 2..last + 4).contains(&number) { Reply::Refuse("busy") } else { Reply::Serve }
     });
-    assert_eq!(calls(&refusing.run(flags).expect(Exit::Valid)), last + 6);
+    assert_eq!(
+        calls(&refusing.run(flags).expect(Exit::Valid)),
+        last + 6,
+        "each of the six refused reads is tried again"
+    );
 }

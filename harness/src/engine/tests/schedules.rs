@@ -109,7 +109,7 @@ fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
         let receipts = run.lines("faults.jsonl");
         let speedups =
             receipts.iter().filter_map(|receipt| receipt["how"]["load"]["speedup"].as_u64());
-        assert_eq!(speedups.max(), Some(1));
+        assert_eq!(speedups.max(), Some(1), "no round raises the rate");
 
         let mut plan = run.plan.clone();
         plan.strikes = moments::read(&run.folder).unwrap().unwrap().strikes;

@@ -26,7 +26,11 @@ pub(crate) async fn follow(
     let mut writer = None;
 
     loop {
-        let is_newer = |new: &Option<Leader>| new.map(|new| new.term) > last.map(|old| old.term);
+        let is_newer = |new: &Option<Leader>| match (*new, last) {
+            (Some(new), Some(old)) => new.term > old.term,
+            (Some(_), None) => true,
+            (None, _) => false,
+        };
         let new = tokio::select! {
             biased;
             _ = end.wait_for(|ended| *ended) => None,

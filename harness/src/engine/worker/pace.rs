@@ -218,6 +218,7 @@ mod tests {
         // 10,000 operations at 500 a second take 20 s.
         assert!((18..22).contains(&times[9_999].as_secs()), "{:?}", times[9_999]);
         times.dedup();
+        // A burst has about four operations, which share one start time.
         assert!((2_300..2_700).contains(&times.len()), "{}", times.len());
     }
 
@@ -238,8 +239,11 @@ mod tests {
         pace.change(serde_json::from_str(r#"{"speedup":10}"#).unwrap());
         let seconds =
             |count: u64| ((0..count).map(|_| pace.take(start)).max().unwrap() - start).as_secs();
-        assert!((95..105).contains(&seconds(FAST_OPERATIONS)));
-        assert!(seconds(100_000) > 200);
+        assert!(
+            (95..105).contains(&seconds(FAST_OPERATIONS)),
+            "the first operations come at ten times the rate"
+        );
+        assert!(seconds(100_000) > 200, "later ones come at no more than the usual 500 a second");
     }
 
     #[test]

@@ -107,13 +107,18 @@ async fn an_unknown_outcome_retires_the_process_and_its_client() {
     let retired: Vec<&Event> = events.iter().filter(|e| e.kind == Kind::Info).collect();
     assert!(retired.len() > 10, "{}", retired.len());
     let created = clients.created.load(Ordering::Relaxed);
-    assert_eq!(created, 1 + retired.len() as u64);
+    assert_eq!(
+        created,
+        1 + retired.len() as u64,
+        "the first client, and one more after each unknown outcome"
+    );
     assert_eq!(clients.single_attempts.load(Ordering::Relaxed), created, "the new ones too");
 
     let processes: BTreeSet<Process> = retired.iter().map(|e| e.process).collect();
     assert_eq!(processes.len(), retired.len(), "a process is retired once");
     for pair in events.windows(2) {
-        let sequential = (pair[0].kind == Kind::Invoke) != (pair[1].kind == Kind::Invoke);
+        let invocations = pair.iter().filter(|event| event.kind == Kind::Invoke).count();
+        let sequential = invocations == 1;
         assert!(sequential, "one operation outstanding: {pair:?}");
     }
     assert!(events.iter().all(|e| e.node == Some(NodeId(3))));
@@ -365,7 +370,11 @@ async fn a_reusable_client_outlives_unknown_outcomes_and_its_session() {
 
         let events = context.recorder.events_from(0);
         let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
-        assert_eq!((events.len(), processes.len()), (12, 6));
+        assert_eq!(
+            (events.len(), processes.len()),
+            (12, 6),
+            "each of six writes has two events, and retires its process"
+        );
     }
 }
 
@@ -406,7 +415,11 @@ async fn the_clients_of_all_workers_start_together_before_the_work() {
         context: context.clone(),
     };
     let mut workers = prepare((0..3).map(worker).collect()).await;
-    assert_eq!((start.elapsed(), context.recorder.len()), (START, 0));
+    assert_eq!(
+        (start.elapsed(), context.recorder.len()),
+        (START, 0),
+        "three clients start in the time of one, and invoke nothing"
+    );
 
     let (stop, end) = watch::channel(false);
     let task = tokio::spawn(workers.remove(2).run(end));

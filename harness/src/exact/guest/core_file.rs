@@ -238,7 +238,7 @@ mod tests {
                 .map(|mapping| (mapping.start, mapping.flags, mapping.saved_bytes)),
         );
 
-        // Saved are the first page of a file, and all of a mapping with written pages. Code and untouched memory are not.
+        // The core holds the first page of a file, and each mapping with written pages, but no code.
         assert_eq!(found, [(0x1000, 4, PAGE), (0x4000, 5, 0), (0x8000, 6, 0x3000), (0xb000, 0, 0)]);
         assert_eq!(file_header(1).len() as u64, HEADER_BYTES);
     }

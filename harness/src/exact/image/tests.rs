@@ -125,7 +125,11 @@ fn compiled_python_stays_valid_only_if_it_was() {
 
     // The compiled file records the time 7 for its source.
     assert_eq!(time_in_image(7), FILE_TIME.to_le_bytes());
-    assert_eq!(time_in_image(8), [7, 0, 0, 0]);
+    assert_eq!(
+        time_in_image(8),
+        [7, 0, 0, 0],
+        "a stale file keeps its old time, so Python compiles it again"
+    );
 }
 
 #[test]
@@ -144,7 +148,11 @@ fn the_cache_is_private_and_small_and_writes_an_image_once() {
             cache::store_in(&folder, &project.image(), |_, _| panic!("written again")).unwrap();
         }
     }
-    assert_eq!((mode(folder.metadata()), fs::read_dir(&folder).unwrap().count()), (0o700, 6));
+    assert_eq!(
+        (mode(folder.metadata()), fs::read_dir(&folder).unwrap().count()),
+        (0o700, 6),
+        "the folder is private, and keeps six of the eight images"
+    );
 }
 
 #[test]

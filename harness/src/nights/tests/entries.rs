@@ -130,9 +130,13 @@ fn a_pattern_accepts_exactly_the_crashes_that_fit() {
 #[test]
 fn each_crash_of_a_run_must_fit_the_pattern() {
     let run = run_with("crashes", ["no lease for key alpha", "no lease for key omega"].map(crash));
-    assert_eq!(run.failures.len(), 1);
+    assert_eq!(run.failures.len(), 1, "both crashes have one id");
     let night = with_entries(&entry(&id(&run), "log = 'alpha'"), vec![run]);
-    assert_eq!(judged(&night, &[]), "invalid: NEW 1");
+    assert_eq!(
+        judged(&night, &[]),
+        "invalid: NEW 1",
+        "the entry does not cover the crash with omega"
+    );
 }
 
 #[test]

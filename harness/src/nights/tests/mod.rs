@@ -133,7 +133,11 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
 
     let mut accepted = listed(8, bug.clone());
     accepted.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
-    assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
+    assert_eq!(
+        NightSummary::new(&accepted, &earlier).verdict,
+        Valid,
+        "a new reason accepts the bug again"
+    );
 }
 
 #[test]
@@ -144,12 +148,20 @@ fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
     let mut tonight = bad;
 
     let compared = compared_nights(&tonight, earlier.iter().cloned());
-    assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Invalid);
+    assert_eq!(
+        NightSummary::new(&tonight, &compared).verdict,
+        Verdict::Invalid,
+        "the entry is older than the return"
+    );
 
     tonight.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
     let compared = compared_nights(&tonight, earlier.into_iter());
-    assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Valid);
-    assert_eq!(compared.len(), 30);
+    assert_eq!(
+        NightSummary::new(&tonight, &compared).verdict,
+        Verdict::Valid,
+        "a new reason accepts it"
+    );
+    assert_eq!(compared.len(), 30, "older nights are then not needed");
 }
 
 #[test]
@@ -216,7 +228,7 @@ fn lists_multiply_and_tables_override_the_defaults() {
     let plan = parse("plan", text).unwrap();
     let commands: Vec<String> =
         plan.combinations.iter().map(|combination| combination.command.to_string()).collect();
-    assert_eq!(commands.len(), 5);
+    assert_eq!(commands.len(), 5, "two sizes by two lists of faults, and the second table");
     assert_eq!(commands[3], "harness run --fail-fast --faults=all --nodes=5 --time=5s");
     assert_eq!(commands[4], "harness run --time=1m -- a\\ b");
 }
@@ -321,7 +333,10 @@ fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
 
     writer.append(run()).unwrap();
-    assert!(JournalWriter::resume(&writer.journal.folder).is_err());
+    assert!(
+        JournalWriter::resume(&writer.journal.folder).is_err(),
+        "the writer still holds the lock"
+    );
 
     // A copy has no lock, like the journal of a killed process.
     let folder = results.path().join("copy");
@@ -333,7 +348,11 @@ fn a_journal_has_one_writer_and_survives_a_torn_line() {
     file.write_all(b"{\"run\":{\"rep").unwrap();
 
     JournalWriter::resume(&folder).unwrap().append(run()).unwrap();
-    assert_eq!(NightJournal::read(&folder).unwrap().runs.len(), 2);
+    assert_eq!(
+        NightJournal::read(&folder).unwrap().runs.len(),
+        2,
+        "the torn line is dropped, and the runs around it are kept"
+    );
 }
 
 #[test]

@@ -128,7 +128,11 @@ fn similar_crashes_with_two_ids_do_not_share_a_rate() {
 
     let series = Series::of("a~·, a~·, a~·, a~·, a~·~main");
     let before = series.retest("new").results().into_iter().map(|result| result.counts.before);
-    assert_eq!(Vec::from_iter(before.map(|rate| rate.failures)), [4, 1]);
+    assert_eq!(
+        Vec::from_iter(before.map(|rate| rate.failures)),
+        [4, 1],
+        "each id counts only its own runs"
+    );
 }
 
 #[test]

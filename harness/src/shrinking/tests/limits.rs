@@ -56,7 +56,7 @@ fn the_rest_of_the_budget_goes_to_other_starts() {
     };
 
     assert!(complete(0) < 30, "one attempt may end at the unreliable start");
-    assert_eq!(complete(100_000), 30);
+    assert_eq!(complete(100_000), 30, "with enough budget, every seed reaches the reliable start");
 }
 
 #[test]

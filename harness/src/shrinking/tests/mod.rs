@@ -148,9 +148,12 @@ fn starts() -> [Candidate; 3] {
 fn exactly_what_a_certain_bug_needs_remains() {
     let Shrunk { confirmation, needs, .. } = SimulatedBug::new(0, 100).shrunk();
     assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 2 keys, 3 nodes");
-    assert_eq!(confirmation.hits, 10);
+    assert_eq!(confirmation.hits, 10, "every confirming run fails");
     assert_eq!(needs, ["kill", "pause"]);
-    assert!(shrink(&starts()[..2], &mut SimulatedBug::new(0, 100)).unwrap().is_none());
+    assert!(
+        shrink(&starts()[..2], &mut SimulatedBug::new(0, 100)).unwrap().is_none(),
+        "the first two starts lack what the bug needs"
+    );
 }
 
 /// The likeliest start has faults, as after a run in which they came by chance before the failure.
@@ -180,7 +183,11 @@ fn a_bug_that_needs_faults_pays_one_short_run_whose_pass_proves_nothing() {
         assert_eq!(super::publish::without_faults(&shrunk), None);
         bug.spent
     });
-    assert_eq!(with - without, start(&[]).time.as_secs());
+    assert_eq!(
+        with - without,
+        start(&[]).time.as_secs(),
+        "the only extra cost is one run without faults"
+    );
 }
 
 #[test]
@@ -265,7 +272,11 @@ fn each_part_of_a_load_is_dropped_by_itself() {
         variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
     let left = Vec::from_iter(candidate.plainer().iter().skip(3).take(3).map(parts));
-    assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
+    assert_eq!(
+        left,
+        [None, Some((Some(5), None)), Some((None, Some(9)))],
+        "first the whole load goes, then the cold keys, then the rests"
+    );
 }
 
 #[test]
@@ -285,7 +296,11 @@ fn runs_that_another_failure_ended_are_counted_under_its_id() {
 #[test]
 fn a_confirmation_ends_when_it_cannot_succeed() {
     let trial = |misses| Trial { hits: 1, misses, ..Trial::new(Goal::Confirm, start(&[]).into()) };
-    assert_eq!([1, 2].map(|misses| trial(misses).missing_runs()), [8, 0]);
+    assert_eq!(
+        [1, 2].map(|misses| trial(misses).missing_runs()),
+        [8, 0],
+        "nine of ten runs must fail, so a second miss ends it"
+    );
 }
 
 #[test]
@@ -295,8 +310,12 @@ fn a_race_waits_for_a_larger_reduction_but_not_for_a_likelier_start() {
         is_over(&[trial(0, earlier_misses), trial(2, 0), trial(0, 0)])
     };
     let reduction = || start(&["kill"]).without_class("kill");
-    assert_eq!([0, 1].map(|misses| is_over(misses, &reduction)), [false, true]);
-    assert!(is_over(0, &|| start(&["kill"]).into()));
+    assert_eq!(
+        [0, 1].map(|misses| is_over(misses, &reduction)),
+        [false, true],
+        "the earlier reduction could still win until it has missed"
+    );
+    assert!(is_over(0, &|| start(&["kill"]).into()), "an earlier start with faults is not awaited");
     let calm = || start(&[]).into();
     assert_eq!(
         [0, 1].map(|misses| is_over(misses, &calm)),
@@ -342,8 +361,16 @@ fn a_round_has_no_idle_time_that_its_faults_do_not_need() {
     for (entry, time) in spread.faults.iter_mut().zip([300, 3450, 6550]) {
         entry.trigger = Trigger::At { time: Duration::from_millis(time) };
     }
-    assert_eq!(starts(spread.without_class("slow").candidate), [300, 3450]);
-    assert_eq!(starts(spread.hurried()), [300, 1450, 2550]);
+    assert_eq!(
+        starts(spread.without_class("slow").candidate),
+        [300, 3450],
+        "the last fault moves up into the place of the removed one"
+    );
+    assert_eq!(
+        starts(spread.hurried()),
+        [300, 1450, 2550],
+        "the gaps shrink, and the first fault keeps its time"
+    );
 
     let downtime = |target| {
         let mut crash = start(&["kill"]);
@@ -351,7 +378,11 @@ fn a_round_has_no_idle_time_that_its_faults_do_not_need() {
         crash.faults[0].duration = Duration::from_secs(2);
         crash.hurried().faults[0].duration.as_millis()
     };
-    assert_eq!([Target::All, Target::Leader].map(downtime), [100, 2000]);
+    assert_eq!(
+        [Target::All, Target::Leader].map(downtime),
+        [100, 2000],
+        "only a crash of all nodes can be brief, since no other node must take over"
+    );
 }
 
 #[test]
@@ -366,7 +397,11 @@ fn the_search_widens_to_the_earlier_faults_that_stopped_or_cut_off_a_node() {
     let receipts = Vec::from_iter((1..).zip(classes).map(receipt));
     let ids = |entries: &Vec<Entry>| Vec::from_iter(entries.iter().map(|entry| entry.id));
     let widened = super::episodes::outages(&calm_plan(), &receipts, &[]);
-    assert_eq!(Vec::from_iter(widened.iter().map(ids)), [&[2, 4, 5, 7][..], &[1, 2, 4, 5, 7]]);
+    assert_eq!(
+        Vec::from_iter(widened.iter().map(ids)),
+        [&[2, 4, 5, 7][..], &[1, 2, 4, 5, 7]],
+        "the slowdown and the packet loss stop no node and cut no link"
+    );
 }
 
 #[test]
@@ -417,7 +452,11 @@ fn a_crash_is_cut_to_the_requests_of_one_object() {
 #[test]
 fn only_a_spent_budget_is_called_too_small() {
     let hints = |ending: Ending| ending.failure("").hints.len();
-    assert_eq!([Ending::Finished, Ending::OutOfBudget, Ending::Interrupted].map(hints), [0, 1, 0]);
+    assert_eq!(
+        [Ending::Finished, Ending::OutOfBudget, Ending::Interrupted].map(hints),
+        [0, 1, 0],
+        "only an exhausted budget gets a hint"
+    );
 }
 
 #[test]
@@ -463,9 +502,17 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
 #[test]
 fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
     let mut plan = calm_plan();
-    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
+    assert_eq!(
+        Candidate::from_plan(&plan).fixed.value("election"),
+        None,
+        "the default timing needs no flag"
+    );
     plan.hosts = vec!["a".to_owned()];
-    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));
+    assert_eq!(
+        Candidate::from_plan(&plan).fixed.value("election"),
+        Some("300ms"),
+        "on hosts, the default could differ from run to run"
+    );
 }
 
 #[test]
@@ -475,7 +522,11 @@ fn the_confirmation_gets_the_time_that_its_runs_need() {
     assert_eq!((late.reserve(1), late.reserve(4)), (seconds(900), seconds(270)));
     assert_eq!(late.longest_time(late.reserve(1), 1), seconds(71));
     let early = MeasuredRun { length: seconds(5), ..late };
-    assert_eq!(early.longest_time(early.reserve(1), 1), Duration::MAX);
+    assert_eq!(
+        early.longest_time(early.reserve(1), 1),
+        Duration::MAX,
+        "a failure that comes early leaves the time unlimited"
+    );
 }
 
 #[test]
@@ -485,7 +536,11 @@ fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
         let shrunk = SimulatedBug { longest_confirmation, ..SimulatedBug::new(0, 100) }.shrunk();
         shrunk.confirmation.candidate.time.as_secs()
     };
-    assert_eq!([100, 11, 0].map(seconds), [12, 11, 6]);
+    assert_eq!(
+        [100, 11, 0].map(seconds),
+        [12, 11, 6],
+        "without a tight limit they take 12 s, and never less than the 6 s of the trials"
+    );
 }
 
 #[test]
@@ -515,6 +570,10 @@ fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
         });
         entries.map(|entry| entry.trigger.earliest().as_millis())
     };
-    assert_eq!(starts(3), [0, 300, 310]);
-    assert_eq!(starts(1), [0, 700, 710]);
+    assert_eq!(starts(3), [0, 300, 310], "three nodes may be down at once, so nothing moves");
+    assert_eq!(
+        starts(1),
+        [0, 700, 710],
+        "the second kill must wait, and the snapshot keeps its distance to it"
+    );
 }

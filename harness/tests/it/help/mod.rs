@@ -29,7 +29,11 @@ fn the_short_help_of_run_has_few_flags_in_groups() {
         assert!(help.contains("\nFaults:\n") && help.contains("\nClients:\n"), "{help}");
         help.lines().filter(|line| line.starts_with("      --")).count()
     };
-    assert_eq!(flags("run -h"), 14);
+    assert_eq!(
+        flags("run -h"),
+        14,
+        "the short help stays short, so a further flag needs a decision"
+    );
     assert!(flags("run --help") > 35);
 }
 
@@ -57,7 +61,7 @@ fn lists_have_a_sentence_for_each_name() {
         assert!(left.stdout.lines().any(|line| line.starts_with(name)), "{}", left.stdout);
         assert!(left.stdout.lines().all(|line| line.split_whitespace().count() > 3));
     }
-    assert_eq!(place.harness("list runs").stdout, "");
+    assert_eq!(place.harness("list runs").stdout, "", "no run has been made here");
 }
 
 #[test]

@@ -120,13 +120,16 @@ fn equal_reasons_are_one_symptom_in_any_words() {
     document.checks[0].message = "other words".to_owned();
     assert!(lost.is_same(&symptom(&document)) && lost.is_same(&from_old_journal));
     assert_eq!(lost.kind, symptom(&document).kind);
-    assert!(!lost.is_same(&symptom(&judged("g-set", r#"add 1 1; read "final" [1,2]"#))));
+    assert!(
+        !lost.is_same(&symptom(&judged("g-set", r#"add 1 1; read "final" [1,2]"#))),
+        "an element that was never added is another symptom than a lost one"
+    );
 }
 
 #[test]
 fn a_check_that_breaks_two_rules_has_two_failures() {
     let document = judged("g-set", r#"add 1 1; read "final" [2]"#);
-    assert_eq!(all(&document, "").len(), 2);
+    assert_eq!(all(&document, "").len(), 2, "1 is lost, and 2 was never added");
 }
 
 #[test]

@@ -115,7 +115,10 @@ fn a_member_counts_only_if_it_answered_after_the_command_began() {
     view.members[2].silent = Some(Duration::from_millis(300));
     let after =
         |elapsed| Goal::Remove(2).next_step(LeaderView { elapsed, ..LeaderView::new(&view) });
-    assert!(matches!(after(Duration::from_millis(200)), NextAction::Blocked(_)));
+    assert!(
+        matches!(after(Duration::from_millis(200)), NextAction::Blocked(_)),
+        "its answer of 300 ms ago is older than the command"
+    );
     assert_eq!(after(Duration::from_millis(400)), NextAction::Finish(LeaderRequest::Remove(2)));
 }
 
