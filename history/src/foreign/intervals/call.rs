@@ -84,8 +84,16 @@ pub(super) fn interpret(
     let mut stored_words = stored_words(&records);
     let initial = options.initial.as_ref().and_then(Value::as_str);
     stored_words.extend(initial.filter(|text| Status::of_word(text).is_some()).map(str::to_owned));
-    let mut reader =
-        Interpreter { has_model: options.has_model(), stored_words, unclear_errors: 0 };
+    let has_function = |name: &str| records.iter().any(|record| function_of(record) == name);
+    let mut reader = Interpreter {
+        has_model: options.has_model(),
+        has_appends: has_function("append"),
+        writes_return_revisions: options.workload.as_deref() == Some("watch")
+            || has_function("watch"),
+        stored_words,
+        unclear_errors: 0,
+        unclear_answers: 0,
+    };
 
     let mut calls = Vec::with_capacity(records.len());
     for (record, interval) in records.into_iter().zip(times) {
@@ -102,6 +110,14 @@ pub(super) fn interpret(
             "this operation has no key, and others have one; fill it in",
         ));
     }
+
+    if reader.unclear_answers > 0 {
+        warnings.push(format!(
+            "{} of the answers look like `timeout` or `pending`, and count as unknown outcomes; \
+             give the `status` ok to those that are real answers",
+            reader.unclear_answers
+        ));
+    }
     if reader.unclear_errors > 0 {
         warnings.push(format!(
             "{} of the operations ended with an error, and may have taken effect; give the outcome \
@@ -116,14 +132,14 @@ fn is_access(f: &str) -> bool {
     matches!(f, "read" | "write" | "cas" | "delete")
 }
 
-/// Returns the arguments that look like outcomes. An answer that contains one of them is data.
+/// Returns the arguments that look like outcomes. An answer that repeats one of them is data.
 fn stored_words(records: &[Record]) -> BTreeSet<String> {
     let mut words = BTreeSet::new();
     for record in records {
-        let f = record.get(Field::Function).and_then(Value::as_str).unwrap_or_default();
-        if QUERIES.contains(&&*function(f)) {
+        if QUERIES.contains(&&*function_of(record)) {
             continue;
         }
+
         let arguments = [Field::Value, Field::Input, Field::New].map(|field| record.get(field));
         for argument in arguments.into_iter().flatten() {
             let parts = argument.as_array().map_or(std::slice::from_ref(argument), Vec::as_slice);
@@ -132,6 +148,10 @@ fn stored_words(records: &[Record]) -> BTreeSet<String> {
         }
     }
     words
+}
+
+fn function_of(record: &Record) -> String {
+    function(record.get(Field::Function).and_then(Value::as_str).unwrap_or_default())
 }
 
 /// Returns the name that the workloads have for a function.
@@ -148,8 +168,12 @@ fn function(name: &str) -> String {
 
 struct Interpreter {
     has_model: bool,
+    has_appends: bool,
+    writes_return_revisions: bool,
     stored_words: BTreeSet<String>,
     unclear_errors: u64,
+    /// How many answers for a user's model were taken for unknown outcomes.
+    unclear_answers: u64,
 }
 
 impl Interpreter {
@@ -162,7 +186,12 @@ impl Interpreter {
 
         let (mut status, error) = status(&mut record)?;
         let mut output = record.take(Field::Output);
-        if let Some(word) = self.status_in(output.as_ref(), &f) {
+        // Any text may be an answer for a user's model, so only the record can tell.
+        let is_answer = self.has_model && status == Some(Status::Ok);
+        if !is_answer && let Some(word) = self.status_in(output.as_ref(), &f) {
+            if self.has_model && status.is_none() && end.is_some() {
+                self.unclear_answers += 1;
+            }
             status = status.max(Some(word));
             output = None;
         }
@@ -186,6 +215,7 @@ impl Interpreter {
                 self.unclear_errors += 1;
             }
         }
+
         normalize_numbers(&mut call.input);
         normalize_numbers(&mut call.answer);
         Ok(call)
@@ -210,7 +240,12 @@ impl Interpreter {
     fn status_in(&self, output: Option<&Value>, f: &str) -> Option<Status> {
         let text = output?.as_str()?;
         let status = Status::of_word(text)?;
-        let is_stored = self.stored_words.iter().any(|word| text.contains(word));
+
+        // Appends join their words. The stored word must be what makes the text look like an outcome.
+        let is_part = |word: &String| text.contains(word) && Status::of_word(word) == Some(status);
+        let is_stored = self.stored_words.contains(text)
+            || (self.has_appends && self.stored_words.iter().any(is_part));
+
         let is_data = match f {
             _ if self.has_model => is_stored || status != Status::Unknown,
             "cas" => false,
@@ -273,7 +308,7 @@ impl Interpreter {
     ) -> Result<(), String> {
         let swapped = flag(record, Field::Swapped)?;
         let found = flag(record, Field::Found)?;
-        let is_update = UPDATES.contains(&&*call.f) && !call.input.is_object();
+        let is_declared_ok = status == Some(Status::Ok) || swapped == Some(true);
         // Outside a cas, Go's `Ok: false` may be an unused field, a missing key or an error.
         let is_false_unexplained = swapped == Some(false) && found.is_none() && status.is_none();
 
@@ -295,14 +330,51 @@ impl Interpreter {
             (_, output) if self.has_model => {
                 output.or(swapped.map(Value::Bool)).unwrap_or_default()
             }
-            ("write", Some(Value::Bool(false))) if is_update && call.input != false => {
-                return Err(unclear_flag("write"));
+            (_, Some(output)) if self.is_update(call, &output) => {
+                if !is_declared_ok {
+                    expect_acknowledgement(call, &output)?;
+                }
+                if output == call.input { output } else { Value::Null }
             }
-            (_, Some(output)) if is_update && (is_zero(&output) || output == true) => Value::Null,
             (_, output) => output.unwrap_or_default(),
         };
         Ok(())
     }
+
+    /// Returns whether the output of an operation can say no more than that the operation happened.
+    fn is_update(&self, call: &Call, output: &Value) -> bool {
+        let is_revision = self.writes_return_revisions && call.f == "write" && output.is_number();
+        // A write under a lock returns whether its token was accepted.
+        let is_fenced = call.input.get("token").is_some() && output.is_boolean();
+        let is_transaction = raw::is_transaction(&call.input) && raw::is_transaction(output);
+        UPDATES.contains(&&*call.f) && !is_revision && !is_fenced && !is_transaction
+    }
+}
+
+/// Fails unless the output of an update says that it happened. Any other output may be an error.
+fn expect_acknowledgement(call: &Call, output: &Value) -> Result<(), String> {
+    let is_empty = is_zero(output) || *output == json!({}) || *output == json!([]);
+    let body_type = output.get("type").unwrap_or(output);
+    let function_of_body = body_type.as_str().and_then(|name| name.strip_suffix("_ok"));
+    // `not_ok` names no function.
+    let is_ok_body = function_of_body.is_some_and(|name| function(name) == call.f);
+
+    if is_empty || is_ok_body || *output == true || *output == call.input {
+        Ok(())
+    } else if *output == false {
+        Err(unclear_flag(&call.f))
+    } else {
+        let problem = not_an_outcome(&key_text(output));
+        Err(format!("{problem}, as the `status` or the result of this {}", call.f))
+    }
+}
+
+fn not_an_outcome(text: &str) -> String {
+    format!(
+        "`{}` is not an outcome; write `ok`, `fail` if the operation certainly had no effect, or \
+         `info` if it may have had one",
+        shortened(text)
+    )
 }
 
 fn unclear_flag(f: &str) -> String {
@@ -353,13 +425,7 @@ fn status(record: &mut Record) -> Result<(Option<Status>, Option<String>), Strin
         let by_truth = truth(&value).filter(|_| !value.is_number());
         let by_truth = by_truth.map(|is_ok| if is_ok { Status::Ok } else { Status::Error });
         let text = key_text(&value);
-        let found = Status::of_word(&text).or(by_truth).ok_or_else(|| {
-            format!(
-                "`{}` is not an outcome; write `ok`, `fail` if the operation certainly had no \
-                 effect, or `info` if it may have had one",
-                shortened(&text)
-            )
-        })?;
+        let found = Status::of_word(&text).or(by_truth).ok_or_else(|| not_an_outcome(&text))?;
         status = status.max(Some(found));
     }
 
@@ -369,6 +435,7 @@ fn status(record: &mut Record) -> Result<(Option<Status>, Option<String>), Strin
     let by_error = error.as_deref().map(|error| Status::of_word(error).unwrap_or(Status::Error));
     // The text of an error does not promise that the operation had no effect.
     status = status.max(by_error.map(|it| if it == Status::Fail { Status::Error } else { it }));
+
     if flag(record, Field::TimedOut)? == Some(true) {
         status = Some(Status::Unknown);
     }
@@ -381,6 +448,7 @@ fn cas_pair(record: &mut Record, input: Option<Value>) -> Result<Value, String> 
         let is_wanted = |name: &str| Title::parse(name).is_some_and(|title| title.field == field);
         Some(input.as_object()?.iter().find(|(name, _)| is_wanted(name))?.1.clone())
     };
+
     let pair = match (record.take(Field::Expected), record.take(Field::New), input) {
         (Some(from), Some(to), _) | (Some(from), None, Some(to)) | (None, Some(to), Some(from)) => {
             Some(json!([from, to]))
@@ -405,6 +473,10 @@ fn has_swapped(
     pair: &Value,
 ) -> Result<bool, String> {
     match (swapped, output.unwrap_or_default()) {
+        (Some(swapped), Value::Bool(result)) if swapped != result => Err(format!(
+            "this cas has `ok` or `swapped` {swapped}, and the result {result}; keep only the field \
+             that says whether it swapped"
+        )),
         (Some(swapped), _) | (None, Value::Bool(swapped)) => Ok(swapped),
         (None, output) if status.is_some() && (output.is_null() || output == *pair) => Ok(true),
         _ => {

@@ -49,6 +49,33 @@ pub(super) fn refuse_reformatted_numbers(calls: &[Call]) -> Result<(), HistoryEr
     Ok(())
 }
 
+/// Fails if an answer differs from an argument, or from an empty cell, only in the spaces around it.
+pub(super) fn refuse_stray_spaces(calls: &[Call]) -> Result<(), HistoryError> {
+    // Appends build texts that no argument has.
+    if calls.iter().any(|call| call.f == "append") {
+        return Ok(());
+    }
+
+    let arguments = calls.iter().map(|call| call.input.get(1).unwrap_or(&call.input));
+    let mut exact: HashSet<&str> = arguments.filter_map(Value::as_str).collect();
+    exact.insert("");
+    let trimmed: HashSet<&str> = exact.iter().map(|text| text.trim()).collect();
+
+    for call in calls.iter().filter(|call| matches!(&*call.f, "read" | "dequeue")) {
+        let Some(answer) = call.answer.as_str() else { continue };
+        if !exact.contains(answer) && trimmed.contains(answer.trim()) {
+            let problem = format!(
+                "this {} returns {}, which may be wrong only in the spaces around it; remove the \
+                 spaces that belong to no value",
+                call.f,
+                value_text(&call.answer)
+            );
+            return Err(refuse(call.line, problem));
+        }
+    }
+    Ok(())
+}
+
 /// Returns the digits of a number, or of a text that has only digits and separators.
 fn digits(value: &Value) -> Option<String> {
     let mut text = match value {

@@ -47,6 +47,7 @@ pub(super) fn read(text: &Text<'_>, options: &ForeignOptions) -> Result<History,
                        `key`; leave out --independent";
         return Err(refuse(1, problem));
     }
+
     let mut warnings = Vec::new();
     let calls = calls(text, options, &mut warnings)?;
     let (mut events, lines) = events(calls);
@@ -107,6 +108,7 @@ fn calls(
     }
     if options.format == Format::Txt {
         doubts::refuse_reformatted_numbers(&calls)?;
+        doubts::refuse_stray_spaces(&calls)?;
     }
 
     calls.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
@@ -151,17 +153,19 @@ fn events(calls: Vec<Call>) -> (Vec<Event>, Vec<u64>) {
     events.into_iter().unzip()
 }
 
-/// Gives an absent value one spelling. Go returns `""` for a missing key, and an empty cell may mean `""` or null.
+/// Gives an absent value one spelling. Go returns `""` for a missing key or an empty queue, and an empty cell
+/// may mean `""` or null.
 fn unify_absent_values(events: &mut [Event], initial: &Value, format: Format) {
     let empty = Value::from("");
     let stores = |value: &Value| {
         events.iter().filter(|event| event.kind == Kind::Invoke).any(|event| match &*event.f {
-            "write" => event.value == *value,
+            "write" | "enqueue" => event.value == *value,
             "cas" => event.value[1] == *value,
             "delete" => value.is_null(),
             _ => false,
         })
     };
+
     let (from, to) = if initial.is_null() && !stores(&empty) {
         (empty, Value::Null)
     } else if *initial == empty && format == Format::Txt && !stores(&Value::Null) {
@@ -172,7 +176,7 @@ fn unify_absent_values(events: &mut [Event], initial: &Value, format: Format) {
 
     for event in events {
         let observed = match (&*event.f, event.kind) {
-            ("read", Kind::Ok) => Some(&mut event.value),
+            ("read" | "dequeue", Kind::Ok) => Some(&mut event.value),
             ("cas", _) => event.value.get_mut(0),
             _ => None,
         };

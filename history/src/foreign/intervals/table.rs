@@ -71,6 +71,9 @@ pub(super) fn read(
     let (at, separator) = find_titles(input).ok_or_else(|| refuse(1, "expected titles"))?;
     let mut rows = Rows { input, at, separator };
     let names = rows.next_row().map_err(|error| text.refuse(error))?;
+    let names = Vec::from_iter(names.into_iter().map(|name| name.text));
+    let is_padded = has_padding(&input[at..rows.at], separator);
+
     let titles = Vec::from_iter(names.iter().map(|name| Title::parse(name)));
     refuse_rows_above(text, at, separator, titles.iter().flatten().count())?;
     let unknown = names.iter().filter(|name| !name.is_empty() && Title::parse(name).is_none());
@@ -83,10 +86,11 @@ pub(super) fn read(
         let line = text.line(rows.at);
         let cells = rows.next_row().map_err(|error| text.refuse(error))?;
         // Files that were joined repeat their titles.
-        if cells.iter().all(|cell| cell.is_empty()) || cells == names {
+        let texts = || cells.iter().map(|cell| &cell.text);
+        if texts().all(|text| text.is_empty()) || texts().eq(&names) {
             continue;
         }
-        if cells.len() < width || cells.iter().skip(names.len()).any(|cell| !cell.is_empty()) {
+        if cells.len() < width || texts().skip(names.len()).any(|text| !text.is_empty()) {
             let problem = format!(
                 "this row has {} cells, and there are {} titles; give each row every cell, and put \
                  quotes around a cell that contains {separator:?}",
@@ -96,15 +100,18 @@ pub(super) fn read(
             return Err(refuse(line, problem));
         }
 
+        let padding = if is_padded { Padding::Table } else { Padding::of_row(&titles, &cells) };
         let mut record = Record::new(line);
         for ((title, name), cell) in titles.iter().zip(&names).zip(&cells) {
             let Some(title) = *title else { continue };
-            let set = value(title.field, cell).and_then(|value| record.set(title, name, value));
+            let set =
+                cell.value(title.field, padding).and_then(|value| record.set(title, name, value));
             set.map_err(|problem| refuse(line, problem))?;
         }
         record.unpack(ignored).map_err(|problem| refuse(line, problem))?;
         records.push(record);
     }
+
     if records.is_empty() {
         return Err(refuse(text.line(at), "there is no operation below these titles"));
     }
@@ -128,7 +135,66 @@ fn refuse_rows_above(
     }
 }
 
-/// Converts a cell. An argument or an answer is JSON if it can be, and otherwise text.
+/// Returns whether a row has a space beside a separator, outside of quotes.
+fn has_padding(row: &str, separator: char) -> bool {
+    let mut outside_quotes = row.trim().split('"').step_by(2);
+    outside_quotes.any(|part| part.split(separator).any(|cell| cell != cell.trim()))
+}
+
+/// Where a table has spaces that belong to no value.
+#[derive(Clone, Copy)]
+enum Padding {
+    /// Around the titles, and so around any cell.
+    Table,
+    /// Around the start or the function of a row, but not around the titles.
+    Row,
+    None,
+}
+
+impl Padding {
+    fn of_row(titles: &[Option<Title>], cells: &[Cell<'_>]) -> Self {
+        let is_padded = titles.iter().zip(cells).any(|(title, cell)| {
+            let field = title.map(|title| title.field);
+            cell.untrimmed.is_some() && matches!(field, Some(Field::Function | Field::Start))
+        });
+        if is_padded { Self::Row } else { Self::None }
+    }
+}
+
+struct Cell<'a> {
+    /// What is within the quotes, or else the cell without the spaces around it.
+    text: Cow<'a, str>,
+    /// The whole cell, if it has spaces around it and no quotes.
+    untrimmed: Option<&'a str>,
+}
+
+impl Cell<'_> {
+    /// Converts the cell. Spaces around an argument or an answer belong to it, unless they are padding.
+    fn value(&self, field: Field, padding: Padding) -> Result<Value, String> {
+        let trimmed = value(field, &self.text)?;
+        let is_data = matches!(
+            field,
+            Field::Value | Field::Input | Field::Expected | Field::New | Field::Output
+        );
+        if !is_data || trimmed.is_array() || trimmed.is_object() {
+            return Ok(trimmed);
+        }
+
+        match (self.untrimmed, padding) {
+            (Some(whole), Padding::None) => Ok(whole.into()),
+            (Some(whole), Padding::Row) if trimmed.is_string() => Err(format!(
+                "the spaces around `{}` may be padding or part of the value; remove them, or put \
+                 quotes around the value",
+                shortened(whole)
+            )),
+            // JSON would drop the spaces within the quotes of `"1 "`.
+            _ if self.text != self.text.trim() => Ok(Value::from(&*self.text)),
+            _ => Ok(trimmed),
+        }
+    }
+}
+
+/// Converts the text of a cell. An argument or an answer is JSON if it can be, and otherwise text.
 fn value(field: Field, cell: &str) -> Result<Value, String> {
     let is = |words: &[&str]| words.iter().any(|word| cell.eq_ignore_ascii_case(word));
     match field {
@@ -153,7 +219,7 @@ fn value(field: Field, cell: &str) -> Result<Value, String> {
     }
 }
 
-/// Splits a text into rows and cells, as in RFC 4180. Spaces around a cell count only within its quotes.
+/// Splits a text into rows and cells, as in RFC 4180.
 struct Rows<'a> {
     input: &'a str,
     at: usize,
@@ -161,7 +227,7 @@ struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    fn next_row(&mut self) -> Result<Vec<Cow<'a, str>>, SyntaxError> {
+    fn next_row(&mut self) -> Result<Vec<Cell<'a>>, SyntaxError> {
         let mut cells = Vec::new();
         loop {
             cells.push(self.next_cell()?);
@@ -174,11 +240,13 @@ impl<'a> Rows<'a> {
     }
 
     /// Reads up to the next separator or newline.
-    fn next_cell(&mut self) -> Result<Cow<'a, str>, SyntaxError> {
+    fn next_cell(&mut self) -> Result<Cell<'a>, SyntaxError> {
         let open = self.at;
         let bare = self.until_separator();
         if !bare.trim_start().starts_with('"') {
-            return Ok(bare.trim().into());
+            let whole = bare.trim_end_matches('\r');
+            let untrimmed = (whole != whole.trim()).then_some(whole);
+            return Ok(Cell { text: whole.trim().into(), untrimmed });
         }
 
         let content = open + (bare.len() - bare.trim_start().len()) + 1;
@@ -193,13 +261,14 @@ impl<'a> Rows<'a> {
             }
             self.at += 1;
         }
+
         let cell = self.input[content..self.at - 1].replace("\"\"", "\"");
         if !self.until_separator().trim().is_empty() {
             let problem =
                 "text follows the closing quote of this cell; double each quote within it";
             return Err(SyntaxError::new(open, problem));
         }
-        Ok(cell.into())
+        Ok(Cell { text: cell.into(), untrimmed: None })
     }
 
     fn until_separator(&mut self) -> &'a str {

@@ -1,6 +1,6 @@
 //! Tests files with one record for each operation, as JSON and as CSV.
 
-use super::{all_said, options};
+use super::{all_said, named, options};
 use history::{Format, History, HistoryError, Order, line_of_event, read_foreign};
 
 const TITLES: &str = "client,op,key,value,result,status,start,end\n";
@@ -90,6 +90,79 @@ fn only_a_certain_failure_is_a_failure() {
 }
 
 #[test]
+fn an_update_happened_if_its_result_or_its_status_says_so() {
+    for (result_and_status, outcome, why) in [
+        ("true,", "ok null", "an acknowledgement"),
+        ("7,", "ok 7", "the argument is repeated"),
+        (r#"{"type":"write_ok"},"#, "ok null", "the body of Maelstrom"),
+        ("6,ok", "ok null", "the status decides, and the previous value is no answer"),
+    ] {
+        let history = table(&format!("0,write,a,7,{result_and_status},1,2"));
+        assert_eq!(all_said(&history), [format!("0 write a 7 → {outcome}")], "{why}");
+    }
+
+    let text = format!("{TITLES}0,write,a,7,12,,1,2\n");
+    let watched = read_foreign(text.as_bytes(), &named(Format::Txt, "watch")).unwrap();
+    assert_eq!(all_said(&watched), ["0 write a 7 → ok 12"], "the answer is the revision");
+}
+
+#[test]
+fn an_answer_for_a_model_is_not_dropped_silently() {
+    for (status, outcome, warnings, why) in [
+        ("ok", "ok \"pending\"", 0, "the status decides"),
+        ("", "info -", 1, "the word may be an answer"),
+        ("timeout", "info -", 0, "the status agrees"),
+    ] {
+        let text = format!("{TITLES}0,state,a,,pending,{status},1,2\n");
+        let history = read_foreign(text.as_bytes(), &named(Format::Txt, "model")).unwrap();
+
+        assert_eq!(all_said(&history), [format!("0 state a null → {outcome}")], "{why}");
+        let counted = history.warnings.iter().filter(|it| it.starts_with("1 of the answers"));
+        assert_eq!(counted.count(), warnings, "{why}");
+    }
+}
+
+#[test]
+fn an_error_that_contains_a_stored_word_stays_an_error() {
+    for (update, result, outcome, why) in [
+        ("write,a,ok", "error: broken pipe", "info -", "only `ok` was written"),
+        ("write,a,timeout", "read timeout", "info -", "a write replaces the whole value"),
+        ("append,a,ok", "error: broken pipe", "info -", "`ok` does not explain `error`"),
+        ("append,a,timeout", "xtimeout", "ok \"xtimeout\"", "appends join their words"),
+    ] {
+        let history = table(&format!("0,{update},,,1,2\n0,read,a,,{result},,3,4"));
+        assert_eq!(all_said(&history)[1], format!("0 read a null → {outcome}"), "{why}");
+    }
+}
+
+#[test]
+fn an_empty_text_is_an_empty_queue_unless_it_was_enqueued() {
+    for (item, answer) in [("\"x\"", "null"), ("\"\"", "\"\"")] {
+        let dequeue = r#"{"Input":{"Op":"dequeue"},"Output":{"Value":""},"Call":1,"Return":4}"#;
+        let enqueue =
+            format!(r#"{{"Input":{{"Op":"enqueue","Value":{item}}},"Call":2,"Return":3}}"#);
+        let history = detect_and_read(format!("{dequeue}\n{enqueue}")).unwrap();
+        assert_eq!(all_said(&history)[0], format!("0 dequeue - null → ok {answer}"), "{item}");
+    }
+}
+
+#[test]
+fn spaces_belong_to_a_value_unless_they_are_padding() {
+    for (text, value, why) in [
+        ("op,value,start,end\nappend,a ,1,2\n", "\"a \"", "the titles have no spaces"),
+        ("op,value,\"start, ms\",end_ms\nappend,a ,1,2\n", "\"a \"", "this space is in a title"),
+        ("op,value,start,end\nappend,1 ,1,2\n", "\"1 \"", "a number would lose the space"),
+        ("op,value,start,end\nappend,\"1 \",1,2\n", "\"1 \"", "the space is within quotes"),
+        ("op,start,end,value\r\nappend,1,2,a\r\n", "\"a\"", "a line ending is no space"),
+        ("op, value, start, end\nappend, a, 1, 2\n", "\"a\"", "the titles are padded"),
+        ("op,value,start,end\nwrite, 3, 1, 2\n", "3", "the row is padded"),
+    ] {
+        let history = detect_and_read(text).unwrap();
+        assert_eq!(history.operations[0].input.to_string(), value, "{why}");
+    }
+}
+
+#[test]
 fn go_spells_an_absent_value_in_two_ways() {
     let write = r#"{"Input":{"Op":"put","Value":"x"},"Call":5,"Return":6}"#;
     for output in [r#"{"Value":""}"#, r#"{"Value":0,"Exists":false,"Ok":false}"#] {
@@ -142,6 +215,13 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,write,a,1,,,900,\"1,200\"", "thousands separator"),
         ("0,write,a,1,,,2024-05-01T10:00:00Z,", "cannot be compared"),
         ("0,write,a,1,,503,3,4", "`503` is not an outcome"),
+        ("0,write,a,1,connection refused,,3,4", "`connection refused` is not an outcome"),
+        ("0,write,a,1,503,,3,4", "`503` is not an outcome"),
+        ("0,write,a,2,1,,3,4", "`1` is not an outcome"),
+        ("0,write,a,{},not_ok,,3,4", "`not_ok` is not an outcome"),
+        ("0,enqueue,a,1,STORED,,3,4", "`STORED` is not an outcome"),
+        ("0, write, a, x,,, 3, 4", "may be padding"),
+        ("0,read,a,, ,,3,4", "only in the spaces"),
         ("0,write,a,1,false,,3,4", "can mean several things"),
         ("0,write,,1,,,3,4", "has no key"),
         ("0,1,a,1,,,3,4", "write its name"),
@@ -161,6 +241,11 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
         ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "no read has an answer"),
         ("op;value;result;start;end\nwrite;1,500;;1;2\nread;;1500;3;4\n", "the same format"),
+        ("op,value,start,end\nwrite,x ,1,2\nread,x,3,4\n", "only in the spaces"),
+        (
+            r#"{"Input":{"op":"cas","old":1,"new":2},"Output":{"ok":true,"result":false},"Call":1,"Return":2}"#,
+            "keep only the field that says whether it swapped",
+        ),
         ("op,value,start,call,end\nwrite,1,1,1,2\n", "`call` means the same"),
         ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
         (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
