@@ -199,6 +199,7 @@ impl TryFrom<ParsedHeader> for Header {
             earlier_operations,
             ..
         } = parsed;
+
         let version_2_fields = [
             ("consistency", consistency.is_some()),
             ("initial_values", initial_values.is_some()),
@@ -210,6 +211,7 @@ impl TryFrom<ParsedHeader> for Header {
         {
             return Err(format!("the field `{name}` needs version 2 of the format, \"history\":2"));
         }
+
         let usual_name = |name: String| {
             Self::consistency_model(&name).map(str::to_owned).ok_or_else(|| {
                 let known = Vec::from_iter(Self::consistency_models()).join(", ");
@@ -217,10 +219,12 @@ impl TryFrom<ParsedHeader> for Header {
             })
         };
         let consistency = consistency.map(usual_name).transpose()?;
+
         let mut initial = parsed.initial.unwrap_or_default();
         exact::normalize_numbers(&mut initial);
         let mut initial_values = initial_values.unwrap_or_default();
         initial_values.values_mut().for_each(exact::normalize_numbers);
+
         Ok(Self {
             history: VERSION,
             workload: parsed.workload,

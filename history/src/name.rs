@@ -209,6 +209,8 @@ mod tests {
         ];
         let texts: std::collections::BTreeSet<String> = keys.iter().map(key_text).collect();
         assert_eq!(texts.len(), keys.len(), "{texts:?}");
+
+        // Ordinary keys need no quotes.
         assert_eq!(key_text(&json!("k1")), "k1");
         assert_eq!(key_text(&json!(1)), "1");
     }

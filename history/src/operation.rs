@@ -111,6 +111,7 @@ impl Operation {
         // A fail or an info repeats the input, unless it was recorded with another value.
         let value_or_input =
             || unusual.and_then(|unusual| unusual.value.as_ref()).unwrap_or(&self.input);
+
         let (kind, index, time, value, error) = match &self.outcome {
             Outcome::Ok { index, time, value } => {
                 let error = unusual.and_then(|unusual| unusual.ok_error.as_ref());
@@ -124,6 +125,7 @@ impl Operation {
                 (Kind::Info, (*index)?, (*time)?, value_or_input(), error.as_ref())
             }
         };
+
         Some(Event {
             index,
             time,

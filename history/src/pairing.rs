@@ -193,6 +193,7 @@ impl Pairing {
                 ));
             }
         }
+
         // An operation has no field for an error on its invocation.
         let unusual = line.error.map(|error| {
             let asked_error = Some(self.names.intern(error));
@@ -229,6 +230,7 @@ impl Pairing {
             ));
         };
         let operation = &mut self.operations[place];
+
         let same_key = match (&operation.key, line.key) {
             (Some(invoked), Some(completed)) => invoked.equals(completed),
             (None, None) => true,
@@ -237,6 +239,7 @@ impl Pairing {
         if !same_key || !operation.f.equals(line.f) {
             return Err(explain_mismatch(process, operation, &line));
         }
+
         *client = match line.kind {
             Kind::Info => ClientState::Retired(operation.index),
             _ => {
@@ -257,12 +260,14 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
     let index = line.index;
     let time = line.time;
     let error = line.error.map(|error| names.intern(error));
+
     let invoked_node = operation.node;
     operation.node = line.node.or(invoked_node);
     let mut unusual = operation.unusual.take();
     if invoked_node != line.node {
         unusual.get_or_insert_default();
     }
+
     let mut keep_if_different = |value: Value| {
         if value != operation.input {
             unusual.get_or_insert_default().value = Some(value);
@@ -287,6 +292,7 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
             Outcome::Info { index: Some(index), time: Some(time), error }
         }
     };
+
     if let Some(unusual) = &mut unusual {
         unusual.asked = invoked_node;
         unusual.answered = line.node;

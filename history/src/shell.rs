@@ -68,11 +68,14 @@ mod tests {
         for (text, word) in [
             ("results/größe=1", "results/größe=1"),
             ("", "''"),
+            // Zsh expands a leading `=`.
             ("=ls", r"\=ls"),
             ("it's  $x", r"it\'s\ \ \$x"),
             ("[7,8]", "'[7,8]'"),
             ("##[a]", r"\#\#\[a\]"),
+            // A control character is spelled out, so that the command stays on one line.
             ("-a\n%→", r#""$(printf '\055a\012\045\342\206\222')""#),
+            // A command substitution drops a final newline, so the newline is added outside it.
             ("a\n", r#""$(printf 'a')"$'\n'"#),
         ] {
             assert_eq!(shell_word(text), word);

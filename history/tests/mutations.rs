@@ -168,12 +168,14 @@ fn mutate(bytes: &mut Vec<u8>, draw: &mut Random) {
     let range = draw.stretch(bytes);
     let at = range.start;
     match draw.below(10) {
+        // Flip a bit, delete a stretch, or repeat it.
         0 | 1 if at < bytes.len() => bytes[at] ^= 1 << draw.below(8),
         2 => drop(bytes.drain(range)),
         3 => {
             let again = bytes[range].to_vec();
             insert(bytes, at, &again);
         }
+        // Put a stretch of another sample in its place.
         4 => {
             let (_, other) = draw.pick(&SAMPLES);
             let other = other.as_bytes();
@@ -181,6 +183,7 @@ fn mutate(bytes: &mut Vec<u8>, draw: &mut Random) {
             bytes.splice(range, other[part].iter().copied());
         }
         5 if draw.one_in(3) => bytes.truncate(at),
+        // Nest deeply, to provoke a stack overflow.
         6 => {
             let deep = if draw.one_in(10) { 20_000 } else { draw.below(200) };
             let open: &[u8] =
@@ -191,6 +194,7 @@ fn mutate(bytes: &mut Vec<u8>, draw: &mut Random) {
             let number = draw.pick(&NUMBERS);
             insert(bytes, at, number.as_bytes());
         }
+        // Make the input large, to provoke a high cost in time or memory.
         8 if draw.one_in(20) => {
             let filler: &[u8] =
                 draw.pick(&[b"x", b" ", b"7", b"\\\\", b"\t", b"\n", b"{} ", b"[1]", b"1,"]);
@@ -274,6 +278,7 @@ fn damaged_histories_are_read_or_refused_with_a_line() {
         Some(until) => Instant::now() < until,
         None => number < INPUTS,
     };
+
     let mut draw = Random(ChaCha8Rng::seed_from_u64(12));
     // For each format, the number of accepted and of refused inputs.
     let mut counts = [[0_u64; 2]; Format::ALL.len()];
@@ -285,10 +290,12 @@ fn damaged_histories_are_read_or_refused_with_a_line() {
         counts[format.unwrap_or_default()][usize::from(!accepted)] += 1;
         number += 1;
     }
+
     for (format, [accepted, refused]) in Format::ALL.into_iter().zip(counts) {
         println!("{format}: {} tried, {accepted} accepted", accepted + refused);
         assert!(accepted > 0 && refused > 0, "{format}: {accepted} accepted, {refused} refused");
     }
+
     match most_memory_kib() {
         Some(kib) => {
             println!("{number} inputs tried, {} MiB of memory at most", kib >> 10);

@@ -128,6 +128,8 @@ fn read_plain(
     let converted =
         if options.format == Format::Txt { intervals::from_latin1(bytes) } else { None };
     let mut text = Text::until(converted.as_ref().map_or(bytes, String::as_bytes), stop)?;
+
+    // Two kinds of file share a format with other tools, but have a reader of their own.
     if intervals::is_in(text.as_str(), options.format) {
         return intervals::read(&text, options);
     }
@@ -136,6 +138,7 @@ fn read_plain(
     {
         return exported::read(&text, settings, options);
     }
+
     text.marks_sets = options.has_model();
     let recorded = reader(&text)?;
     // If the caller stopped the reading, the events may be incomplete, so fail here.
@@ -144,6 +147,7 @@ fn read_plain(
         let problem = format!("there is no operation in this history of format {}", options.format);
         return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
     }
+
     let mut history = assemble::assemble(recorded, options, is_eventual)?;
     if options.format == Format::IsoVista {
         sessions::state_initial_value(&mut history);

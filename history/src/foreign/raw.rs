@@ -57,10 +57,12 @@ impl RawEvent {
             None | Some(Value::Null) => return Err("an operation needs :process".to_owned()),
             Some(process) => parse_process(process)?,
         };
+
         let kind = take_kind(&mut map)?;
         if let Some(Value::String(name)) = &recorded {
             refuse_named_client(name, kind)?;
         }
+
         let f = take_function(&mut map)?;
         let value = take_value(&mut map, f.as_deref(), kind);
         let is_read = matches!(f.as_deref(), Some("read" | "r" | "get"));
@@ -69,6 +71,7 @@ impl RawEvent {
                 "an ok read needs the :value it returned (nil if there was none)".to_owned()
             );
         }
+
         // Times such as dates or fractional seconds are kept for `times` to convert.
         let other_time = map.get("time").filter(|time| !time.is_u64() && !time.is_null());
         let unsigned = |name| map.get(name).and_then(Value::as_u64);

@@ -195,12 +195,14 @@ fn collect(
     mut parse: impl FnMut(&Line<'_>) -> Result<Option<Access>, &'static str>,
 ) -> Result<RecordedEvents, HistoryError> {
     let mut transactions: Vec<Transaction> = Vec::new();
+    // The position in `transactions` of each pair of a session and a transaction number.
     let mut places = HashMap::new();
     for line in text.lines().filter(|line| !line.text.trim().is_empty()) {
         let access = parse(&line);
         let access = access.map_err(|why| text.refuse(SyntaxError::new(line.at, why)))?;
         let Some(Access { value, session, transaction }) = access else { continue };
         let is_aborted = transaction == ABORTED;
+
         // The file does not say which aborted accesses belong together, so each is a transaction.
         let place = match is_aborted {
             true => transactions.len(),
@@ -216,6 +218,7 @@ fn collect(
         }
         transactions[place].accesses.push(value);
     }
+
     let events = transactions.into_iter().flat_map(invocation_and_completion).collect();
     Ok(RecordedEvents { events, left_out: false })
 }

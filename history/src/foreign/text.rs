@@ -135,6 +135,7 @@ mod tests {
         let bytes = "ab\n".repeat(200);
         let text = Text::new(bytes.as_bytes()).unwrap();
         for at in [0, 2, 3, 599, 600, 5, 6, 6, 450, 0] {
+            // Each line has three bytes.
             assert_eq!(text.line(at), 1 + at as u64 / 3, "{at}");
         }
     }
@@ -143,6 +144,7 @@ mod tests {
     fn lines_end_when_the_caller_stops() {
         let bytes = format!("{}\n", "x".repeat(1023)).repeat(4096);
         let count = |stops| Text::until(bytes.as_bytes(), &move || stops).unwrap().lines().count();
+        // The reader asks whether to stop after 1 MiB, which is 1,024 of these lines.
         assert_eq!((count(false), count(true)), (4096, 1024));
     }
 }

@@ -22,6 +22,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
     let Some(times) = events.iter().map(|event| event.time).collect::<Option<Vec<Nanos>>>() else {
         return Order::Position;
     };
+
     if let Some(at) = times.windows(2).position(|pair| pair[1] < pair[0]) {
         warnings.push(format!(
             "line {}: the time goes back, so the times decide and not the order of the lines (a \
@@ -33,6 +34,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
         events.iter_mut().for_each(|event| event.index = None);
         return Order::Time;
     }
+
     let equal = times.windows(2).filter(|pair| pair[1] == pair[0]).count();
     // If all times are equal, the recorder had no clock.
     if equal == 0 || times.first() == times.last() {

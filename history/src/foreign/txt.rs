@@ -151,6 +151,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
     let [name, type_cell, f, rest] = cells[..] else {
         return Err(SyntaxError::new(place(operation_text), CELLS));
     };
+
     let process = parse_process(name).map_err(|problem| SyntaxError::new(place(name), problem))?;
     let kind =
         parse_type(type_cell).map_err(|problem| SyntaxError::new(place(type_cell), problem))?;
@@ -158,6 +159,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         let problem = format!("`{}` is not a function; {CELLS}", scalar::shortened(f));
         return Err(SyntaxError::new(place(f), problem));
     };
+
     let (value, error) = match process {
         RecordedProcess::Client(_) | RecordedProcess::Unnamed => value(rest, kind, line.marks_sets)
             .map_err(|syntax_error| {
@@ -169,6 +171,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
             nemesis_value(rest)
         }
     };
+
     Ok(RawEvent {
         line: line.number,
         index: None,

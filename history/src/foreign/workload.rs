@@ -98,6 +98,7 @@ fn first_fitting(
     // If every read failed, the verdict is unknown for sets and counters alike.
     let every_read_failed = reads().next().is_some() && answers().next().is_none();
     let is_set = lists > numbers || every_read_failed;
+
     let has_step = |f: &str| {
         let transactions = invocations(events).filter_map(|event| event.value.as_array());
         transactions.flatten().any(|step| step[FUNCTION] == f)
@@ -106,6 +107,7 @@ fn first_fitting(
         invocations(events).filter(|event| event.f == f).all(|event| fits(&event.value))
     };
     let has = |f| invoked.contains(f);
+
     let fits = |workload: &str| match workload {
         "register" => has("write") || has("cas"),
         "kv" => has("delete"),
@@ -138,16 +140,19 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
     if !is_named || !arguments().all(raw::is_transaction) {
         return None;
     }
+
     let steps = || arguments().filter_map(Value::as_array).flatten();
     let writes = || steps().filter(|step| step[FUNCTION] == "w");
     let has_writes = writes().next().is_some();
     if steps().any(|step| step[FUNCTION] == "append") {
         return if has_writes { None } else { Some("append") };
     }
+
     if !has_writes {
         let has_steps = steps().next().is_some();
         return has_steps.then_some("long-fork");
     }
+
     // The long-fork test writes each key once, in a transaction of one step, and does not promise
     // real-time order.
     let mut multi_step = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);

@@ -110,12 +110,14 @@ impl<R: Read> LineBlocks<R> {
             let wanted_length = (length + read_size).min(longest).max(length);
             grow(&mut bytes, wanted_length);
             let (read, failure) = fill(&mut self.input, &mut bytes[length..wanted_length]);
+
             let last_newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');
             // The length of the whole lines. The bytes after them begin the next block.
             let whole = last_newline.map_or(0, |at| length + at + 1);
             length += read;
             let is_input_over = length < wanted_length;
             let rest = &bytes[whole..length];
+
             let end = match failure {
                 Some(error) => Some(InputEnd::Failed(error)),
                 None if is_input_over => Some(InputEnd::Input(rest.to_vec())),

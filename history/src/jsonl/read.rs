@@ -293,12 +293,15 @@ fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {
             rest = &rest[length..];
             continue;
         }
+
         let (blank_lines, length) = leading_blank_lines(rest);
         if blank_lines > 0 {
             lines.push(Parsed::Blank(blank_lines));
             rest = &rest[length..];
             continue;
         }
+
+        // Serde reads an unusual line, or says what is wrong with it.
         let newline = rest.iter().position(|byte| *byte == b'\n');
         let (line, after) = rest.split_at(newline.map_or(rest.len(), |at| at + 1));
         match parse::event(line) {
@@ -328,14 +331,17 @@ impl PairingState {
         for line in parsed {
             self.push(line)?;
         }
+
         let line = self.lines + 1;
         if let Some((column, problem)) = malformed {
             return Err(HistoryError::Event { line, column, problem });
         }
+
         let last = last_line(end, line)?;
         if is_blank(&last) {
             return Ok(());
         }
+
         // A complete JSON object is never a prefix of a longer one, so a line that parses lacks
         // only its newline.
         match parse::event(&last) {

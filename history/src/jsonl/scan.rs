@@ -186,6 +186,7 @@ impl<'a, V: Default> Fields<'a, V> {
             }
             _ => return None,
         };
+
         let fresh = self.seen & bit == 0;
         self.seen |= bit;
         fresh.then_some(())

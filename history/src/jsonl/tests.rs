@@ -175,20 +175,24 @@ fn what_the_scan_accepts_is_what_serde_reads() {
     let mut usual = 0;
     let mut damaged = 0;
     let mut refused = 0;
+
     for number in 0..300_000 {
         let mut line = line(&mut draw);
         let spoil = number % 3 == 0;
         if spoil {
             damage(&mut draw, &mut line);
         }
+
         let slow = parse::event(&line);
         refused += usize::from(slow.is_err());
+
         // The parser must ignore what follows the line.
         let length = line.len();
         line.extend_from_slice(b"{\"index\":1");
         let Some((fast, scanned)) = scan::line(utf8(&line)) else { continue };
         accepted += 1;
         damaged += usize::from(spoil);
+
         let text = String::from_utf8_lossy(&line[..length]);
         let slow = slow.unwrap_or_else(|problem| panic!("accepted, but {problem:?}: {text}"));
         assert_eq!(scanned, length, "{text}");
@@ -198,6 +202,8 @@ fn what_the_scan_accepts_is_what_serde_reads() {
         assert_eq!(format!("{fast:?}"), format!("{slow:?}"), "{text}");
         usual += usize::from(scan::is_usual(utf8(&line)));
     }
+
+    // The comparison proves little unless the random lines reach every path.
     assert!(
         accepted > 100_000 && damaged > 5_000,
         "{accepted} accepted, {damaged} of them damaged"
@@ -233,6 +239,7 @@ fn plainly(file: &[u8]) -> Result<History, String> {
     let mut lines = file.split_inclusive(|byte| *byte == b'\n');
     let (header, has_initial) =
         parse::header(lines.next().unwrap_or_default()).map_err(|e| e.to_string())?;
+
     let mut events: Vec<Event> = Vec::new();
     let mut malformed = None;
     let mut torn = None;
@@ -250,6 +257,7 @@ fn plainly(file: &[u8]) -> Result<History, String> {
             }
         }
     }
+
     let history = History::from_events(header, events, Order::Time);
     let mut history = history.map_err(|error| match error {
         HistoryError::Contradiction { position, problem, .. } => {
@@ -260,6 +268,7 @@ fn plainly(file: &[u8]) -> Result<History, String> {
     if let Some(malformed) = malformed {
         return Err(malformed.to_string());
     }
+
     history.initial_assumed = !has_initial;
     if let Some(number) = torn {
         history.left_out = true;
@@ -277,6 +286,7 @@ fn file(draw: &mut Random) -> Vec<u8> {
     if draw.below(4) == 0 {
         file.splice(0..0, *b"\xef\xbb\xbf");
     }
+
     for index in 0..10 + draw.below(60) {
         let time = 2 * index + 5;
         let process = index / 2 % 3;
@@ -288,6 +298,7 @@ fn file(draw: &mut Random) -> Vec<u8> {
             "{{\"index\":{index},\"time\":{time},\"process\":{process},\"type\":\"{kind}\",\
              \"f\":\"write\",\"key\":\"k\",\"value\":{value}{node}{error}}}\n"
         );
+
         let mut line = line.into_bytes();
         if draw.below(60) == 0 {
             damage(draw, &mut line);
@@ -297,6 +308,8 @@ fn file(draw: &mut Random) -> Vec<u8> {
             file.extend(draw.pick(&["\n", " \t\r\n"]).as_bytes());
         }
     }
+
+    // Some files end in the middle of a line.
     if draw.below(3) == 0 {
         file.truncate(file.len() - draw.below(90));
     }
@@ -343,16 +356,19 @@ fn a_read_that_fails_is_named_after_what_came_before() {
     let line = "{\"index\":0,\"time\":1,\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n";
     let head = "{\"history\":1,\"workload\":\"kv\"}\n";
     for (text, expected) in [
+        // The disk fails before the header, within it, and within an event.
         (String::new(), "line 1: cannot read the history: the disk is gone".to_owned()),
         (head[..9].to_owned(), "line 1: cannot read the history: the disk is gone".to_owned()),
         (
             format!("{head}{line}{}", &line[..9]),
             "line 3: cannot read the history: the disk is gone".to_owned(),
         ),
+        // Blank lines count.
         (
             format!("\n\n{head}\n{line}"),
             "line 6: cannot read the history: the disk is gone".to_owned(),
         ),
+        // An error in the text comes before the failure of the disk, and is reported instead.
         (
             format!("\n\r\n{line}"),
             "line 3, column 59: missing field `history`; expected a header such as \
@@ -378,6 +394,7 @@ fn a_line_without_end_is_refused_before_it_is_in_memory() {
     let refused = read_in_blocks(endless, 2, (10 << 20) + 1).map(|_| ()).map_err(|e| e.to_string());
     let expected = "line 2, column 67108864: the line is longer than 67108864 bytes";
     assert_eq!(refused, Err(expected.to_owned()));
+
     let mut blocks = LineBlocks::new(io::repeat(b'x'), (30 << 20) + 1);
     let block = blocks.next(Vec::new()).expect("a block");
     assert!(matches!(block.end, Some(InputEnd::LongLine)));
@@ -409,6 +426,7 @@ fn a_malformed_line_ends_the_reading() {
             Ok(read)
         }
     }
+
     let file = format!("{{\"history\":1,\"workload\":\"kv\"}}\n{}", "no event\n".repeat(100_000));
     let mut bytes = 0;
     let refused = read_in_blocks(Counting(&mut bytes, file.as_bytes()), 1, 1 << 10);

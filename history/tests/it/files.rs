@@ -31,6 +31,7 @@ fn events(seed: u64, length: usize) -> Vec<Event> {
     let mut time = 0;
     let mut fresh = workers;
     let mut events = Vec::new();
+
     while events.len() < length {
         index += 1 + draw.below(3);
         time += draw.below(3);
@@ -193,8 +194,10 @@ fn a_byte_order_mark_is_skipped_and_nothing_else_is() {
     let marked = format!("\u{feff}{text}");
     assert_eq!(read_jsonl(marked.as_bytes()).unwrap(), read_jsonl(text.as_bytes()).unwrap());
     assert!(matches!(read_jsonl("\u{feff}".as_bytes()), Err(HistoryError::Empty)));
+
     let torn = read_jsonl("\u{feff}{\"history\":1,\"workload\":\"kv\"}".as_bytes()).unwrap();
     assert_eq!(torn.warnings.len(), 1);
+
     let twice = refused(&format!("\u{feff}{marked}"));
     assert!(twice.starts_with("line 1, column 1: this is not a JSON object"), "{twice}");
     let inside = refused(&with_header(&format!("\u{feff}{lines}")));
@@ -218,6 +221,8 @@ fn blank_lines_mean_nothing() {
     ] {
         assert_eq!(read_jsonl(other.as_bytes()).unwrap(), history, "{other:?}");
     }
+
+    // Blank lines still count in the line number of an error.
     let said = refused(&format!("{}\n\n{}\n", text, line(0)));
     assert_eq!(said, "line 6: index 0 after index 1, expected a greater one");
 }
@@ -232,6 +237,7 @@ fn equal_names_of_a_history_are_one_allocation() {
 
 #[test]
 fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
+    // Records the size of each write, and fails after the given number of writes.
     struct Counting(Vec<usize>, usize);
     impl Write for Counting {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -245,6 +251,7 @@ fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
             Ok(())
         }
     }
+
     let events = events(1, 10);
     let mut writer = Writer::new(Counting(Vec::new(), 6), &header()).unwrap();
     let written: Vec<bool> = events.iter().map(|event| writer.append(event).is_ok()).collect();
@@ -252,6 +259,8 @@ fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
     let mut output = writer.into_inner();
     assert_eq!(output.0.len(), 6);
     output.1 = 100;
+
+    // The disk is full after the header.
     let mut writer = Writer::new(Counting(Vec::new(), 1), &header()).unwrap();
     assert!(writer.append(&events[0]).is_err());
     let again = writer.append(&events[1]).unwrap_err().to_string();
@@ -271,22 +280,28 @@ fn a_header_says_more_in_version_2() {
                 \"initial_values\":{\"a\":18446744073709551617,\"b\":0},\
                 \"operations\":[\"read\",\"write\"],\"earlier_operations\":7}\n";
     let history = read_jsonl(text.as_bytes()).unwrap();
+
     let header = &history.header;
     assert_eq!(header.consistency.as_deref(), Some("sequential"));
     assert_eq!(
         (header.initial_of(Some("b")), header.initial_of(Some("c"))),
+        // `b` has a value of its own, and `c` gets the common one.
         (&json!(0), &Value::Null)
     );
     assert_eq!(header.operations, Some(vec!["read".to_owned(), "write".to_owned()]));
     assert_eq!(header.earlier_operations, 7);
+
     let again = write_counterexample(Vec::new(), &history, &BTreeSet::new()).unwrap();
     assert_eq!(String::from_utf8(again).unwrap(), text);
+
     let resumed = header.for_remainder(Some("b"), json!(3), 8);
     assert_eq!((resumed.initial_of(Some("b")), resumed.earlier_operations), (&json!(3), 8));
+
     assert_eq!(
         read_jsonl("{\"history\":2,\"workload\":\"kv\"}\n".as_bytes()).unwrap().header,
         Header::new("kv")
     );
+
     let old = refused(&text.replace("\"history\":2", "\"history\":1"));
     assert!(old.contains("`consistency` needs version 2"), "{old}");
     let unknown = refused(&text.replace("sequential", "Serial"));
@@ -375,6 +390,8 @@ fn a_malformed_line_is_named_with_its_column() {
         let message = refused(&with_header(line));
         assert!(message.contains(expected), "{line}\n  gave     {message}\n  expected {expected}");
     }
+
+    // A line that is not UTF-8.
     let not_text = [with_header("{\"f\":\"").as_bytes(), b"\xff\xfe\"}\n"].concat();
     let message = read_jsonl(&not_text[..]).unwrap_err().to_string();
     assert!(message.starts_with("line 2, column "), "{message}");
@@ -444,10 +461,12 @@ fn indexes_and_times_must_agree() {
 #[test]
 fn where_position_decides_clocks_do_not() {
     let mut events: Vec<Event> = events(2, 40);
+    // Make the clock run backwards.
     for event in &mut events {
         event.time = Nanos(1_000 - event.time.0);
     }
     assert!(History::from_events(header(), events.clone(), Order::Time).is_err());
+
     let history = History::from_events(header(), events, Order::Position).unwrap();
     for operation in &history.operations {
         let place = history.events().iter().position(|event| event.index == operation.index);

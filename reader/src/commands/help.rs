@@ -254,16 +254,19 @@ mod tests {
                 .lines()
                 .find(|row| row.contains(&page.about[..page.about.len().min(40)]))
                 .unwrap();
+            // Both the name in the list and the path lead to the page.
             for topic in [row.split_whitespace().next(), Some(page.path)] {
                 assert!(help(topic).unwrap() == page.text, "{topic:?} is not {}", page.path);
             }
         }
+
         for name in commands(&Cli::command()) {
             assert!(
                 help(Some(name)).unwrap().contains(&format!("Usage: harness {name}")),
                 "{name}"
             );
         }
+
         assert!(help(Some("logs")).unwrap().contains("--verbose"));
         let failure = help(Some("system")).unwrap_err();
         assert_eq!(failure.hints[0], "did you mean `systems`?");
@@ -336,10 +339,12 @@ mod tests {
             store/backups store/metrics store/scripting internals/results \
             internals/architecture internals/checker internals/networks internals/rounds \
             internals/decisions";
+
         let cli = Cli::command();
         for topic in former.split(' ') {
             let text = help(Some(topic)).unwrap();
             assert!(text.starts_with("# "), "{topic}");
+            // The last part of a path is enough, unless a command has that name.
             let name = topic.rsplit('/').next().unwrap();
             let is_command = commands(&cli).any(|command| command == name);
             assert!(is_command || help(Some(name)).unwrap() == text, "{name} is not {topic}");

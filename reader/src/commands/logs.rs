@@ -139,6 +139,7 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&judging::locate(&args.run)?).map_err(|error| {
         Failure::usage(error.to_string()).hint("`harness list runs` lists the runs")
     })?;
+
     let quiet = false;
     let progress = Progress::start(quiet, busy("Reading", args.run.display().to_string()));
     let inputs = Inputs::load(&folder);
@@ -154,6 +155,7 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
         streams.push(event_lines(operations(&inputs, &page, &filter), &filter));
     }
     drop(progress);
+
     inputs.notes.iter().for_each(|note| warn(note));
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or_default();
     print(merge(streams), width.max(2))?;
@@ -270,6 +272,7 @@ fn print(
     let mut has_warned = false;
     for line in lines {
         let line = line?;
+
         let is_first_unstamped = line.time.is_none() && !has_warned;
         let is_batch_due = batch.len() > BATCH_BYTES || flushed_at.elapsed() > BATCH_TIME;
         // Also flush before the warning, so that it appears after the lines that have times.
@@ -280,6 +283,7 @@ fn print(
             }
             flushed_at = Instant::now();
         }
+
         if is_first_unstamped {
             has_warned = true;
             warn(
@@ -287,6 +291,7 @@ fn print(
                  an older version recorded the run, or the harness ended before they arrived",
             );
         }
+
         batch.push_str(&render(&line, width, &style));
     }
     terminal::to_stdout(&batch)

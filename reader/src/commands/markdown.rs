@@ -29,6 +29,7 @@ impl Renderer<'_> {
         let is_fence = |line: &str| line.trim_start().starts_with("```");
         let mut text = String::new();
         let mut lines = page.lines().peekable();
+
         while let Some(line) = lines.next() {
             if is_fence(line) {
                 let rule = "─".repeat(self.columns.min(40)) + "\n";
@@ -176,6 +177,7 @@ mod tests {
     fn what_is_too_wide_is_wrapped_except_code() {
         let long = ["word"; 11].join(" ");
         let nine = ["word"; 9].join(" ");
+        // The continuation is indented like the text of the item.
         assert_eq!(render(&format!("1. {long}")), format!("1. {nine}\n   word word\n"));
         let table = format!("| a | b | c |\n|-|-|-|\n| d | e | {long} |");
         assert_eq!(

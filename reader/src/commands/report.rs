@@ -41,9 +41,11 @@ pub fn execute_with(
         return Err(Failure::usage("`--output` names one file, but several inputs were given")
             .hint("without `--output`, each input gets a file of its own"));
     }
+
     if let [path] = &args.paths[..] {
         super::latest::announce(path, false)?;
     }
+
     // The glob `results/*` matches the newest run twice: by name and as `latest`.
     let mut seen = BTreeSet::new();
     let mut exit = Exit::Valid;
@@ -67,11 +69,13 @@ fn export(
 ) -> Result<(), Failure> {
     let path = judging::locate(path)?;
     let target = target(&path, args)?;
+
     let quiet = false;
     let progress = Progress::start(quiet, busy("Reporting", path.display().to_string()));
     let mut warnings = Vec::new();
     let text = render(&load(&path, args, model)?, args, &mut warnings)?;
     drop(progress);
+
     if args.kind == ReportKind::Edn {
         warnings.extend(beyond_history(&path));
     }
@@ -79,12 +83,14 @@ fn export(
         let label = Style::stderr().uncertain("warning:");
         terminal::to_stderr(&format!("{label} {}\n", printable(&warning)));
     }
+
     let print =
         if args.kind == ReportKind::Github { terminal::annotate } else { terminal::to_stdout };
     let Some(target) = target else { return print(&text) };
     #[expect(clippy::disallowed_methods, reason = "the user names this file")]
     fs::write(&target, text)
         .map_err(|error| unwritable(&target, &error).hint("`--output FILE` writes it elsewhere"))?;
+
     let style = Style::stdout();
     terminal::to_stdout(
         &(style.labelled("Wrote", &style.path(&target.display().to_string())) + "\n"),
@@ -121,6 +127,7 @@ fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
         }
         return Ok((output != Path::new("-")).then(|| output.clone()));
     }
+
     let name = match args.kind {
         ReportKind::Github => return Ok(None),
         ReportKind::Html => "report.html",
@@ -130,9 +137,12 @@ fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
         ReportKind::Edn => "history.edn",
         ReportKind::Counterexample => "counterexample.jsonl",
     };
+
     if input.is_dir() {
         return Ok(Some(input.join(name)));
     }
+
+    // The report of a history file is written next to it, as in `history.edn.report.html`.
     let mut beside =
         if input == Path::new(STDIN) { "stdin".into() } else { input.as_os_str().to_owned() };
     beside.push(format!(".{name}"));
@@ -156,9 +166,11 @@ fn load(
         memory_bytes: args.memory,
         ..CheckOptions::default()
     };
+
     if !path.is_dir() {
         return Inputs::judge_file(path, &options, model);
     }
+
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
     let changes_promise = options.workload.is_some()
         || args.initial.is_some()
@@ -167,6 +179,7 @@ fn load(
     let has_verdict = judging::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
     // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
     let needs_judging = changes_promise || args.kind == ReportKind::Edn;
+
     Ok(if has_verdict && !needs_judging {
         tracing::debug!("using the stored verdict of {}", path.display());
         Inputs::load(&folder)
@@ -188,6 +201,7 @@ fn render(
     };
     let history = || inputs.history.as_ref().ok_or_else(|| lacks("readable history"));
     let page = || report::build(inputs);
+
     Ok(match args.kind {
         ReportKind::Html => report::html(inputs, &page()),
         ReportKind::Markdown => report::markdown(inputs, &page()),

@@ -89,10 +89,12 @@ impl Drawing {
         let marked = suspects(check, number, explanation);
         let bars: Vec<Bar> =
             rows.iter().map(|row| bar(row, origin, explanation, &marked)).collect();
+
         let mut spans: Vec<(u64, u64)> =
             bars.iter().map(|bar| (bar.start, bar.end.unwrap_or(bar.start))).collect();
         spans.sort_unstable();
         let length = spans.iter().map(|(_, end)| *end).max().unwrap_or_default();
+
         let unit = if rows.iter().all(|row| row.place.is_some()) {
             Unit::Events
         } else if length == 0 {
@@ -102,6 +104,7 @@ impl Drawing {
         };
         let bands =
             if unit == Unit::Time { bands(check, number, origin, length) } else { Vec::new() };
+
         Self {
             unit,
             // Larger times do not count from the start of a run, so the axis then starts at 0.

@@ -41,9 +41,11 @@ pub fn attach(
     if verdict == Verdict::Valid {
         return;
     }
+
     let deciding = document.checks.iter_mut().filter(|check| check.verdict == verdict);
-    // A check with a counterexample is preferred.
+    // Prefer a check with a counterexample: its key is `false`, which is the minimum.
     let Some(check) = deciding.min_by_key(|check| check.violations.is_empty()) else { return };
+
     let exchanges = operations(check, history).into_iter().filter_map(|operation| {
         let lines = find(operation.invoked)?.lines().map(str::to_owned).collect();
         let node = operation.node.map(|node| format!(" → {node}")).unwrap_or_default();
@@ -54,6 +56,7 @@ pub fn attach(
         Some(Exchange { operation, lines })
     });
     let exchanges = Vec::from_iter(exchanges.take(MAX_OPERATIONS));
+
     if exchanges.iter().any(Exchange::has_repeat) {
         check.hints.insert(0, REPEAT_HINT.to_owned());
     }

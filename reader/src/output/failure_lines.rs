@@ -87,6 +87,7 @@ mod tests {
         stall.repeated_line = Some("9 times n1: no leader".to_owned());
         stall.logged_errors = vec!["once n2: KeyError: 7".to_owned()];
         let cause = MeasuredCause { id: stall.id(), ..MeasuredCause::default() };
+
         let expected = [
             ("Failure", format!("{}, the gravest of 2", wrong.id())),
             (
@@ -96,6 +97,7 @@ mod tests {
             ("Measured cause", format!("not-served-bcd590 {cause}")),
         ];
         assert_eq!(labelled(&[wrong, stall.clone()], &[cause]), expected);
+
         stall.repeated_line = Some("9 times n1: KeyError: 8".to_owned());
         assert_eq!(one_line(&stall).matches("KeyError").count(), 1);
     }

@@ -91,10 +91,12 @@ mod tests {
             case("x", Verdict::Invalid),
         ];
         let xml = suite("kv", "h.edn", &cases);
+
         for part in [
             "tests=\"3\" failures=\"1\" errors=\"1\"",
             "classname=\"harness.kv.h.edn\" name=\"x\"><system-out>",
             "name=\"x (2)\"><error message=\"a &lt; b\">unknown: a &lt; b\n&#58;:why</error>",
+            // Both `x` and `x (2)` are taken.
             "name=\"x (3)\"><failure message=\"a &lt; b\">invalid: a &lt; b\n",
         ] {
             assert!(xml.contains(part), "{part}: {xml}");

@@ -49,6 +49,7 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
     const PRIME: u64 = 0x100_0000_01b3;
     const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const ESCAPE: u8 = 0x1b;
+
     let mut shape = OFFSET_BASIS;
     let mut words: usize = 0;
     let mut word_hash = 0_u64;
@@ -56,6 +57,7 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
     let mut in_colour_code = false;
     let mut at = 0;
     let length = line.len();
+
     while at <= length && words < SHAPE_WORDS {
         // An imagined space after the line ends its last word.
         let byte = if at < length { line[at] } else { b' ' };
@@ -69,6 +71,7 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
             b'a'..=b'z' | b'A'..=b'Z' | 0x80.. => {
                 word_hash = (word_hash ^ byte as u64).wrapping_mul(PRIME);
             }
+            // Any other byte ends a word.
             _ => {
                 if word_hash != 0 && !has_digit {
                     shape = (shape ^ word_hash).wrapping_mul(PRIME);

@@ -164,8 +164,10 @@ mod tests {
         };
         let first = exit("bad entry 7 in the journ…");
         for (what, is_same) in [
+            // Numbers and the place of the cut do not matter.
             ("bad entry 1207 in the jo…", true),
             ("bad entry 9 in the journal", true),
+            // A complete text that is shorter, or another word, is another error.
             ("bad entry", false),
             ("bad page 7…", false),
         ] {

@@ -189,9 +189,12 @@ mod tests {
             memory.remember("pause".to_owned());
         })
         .unwrap();
+
+        // Merging twice must give the same result as merging once.
         for _ in 0..2 {
             merge_shared(&merged, &shard).unwrap();
         }
+
         let (catalog, memory) = read_shared(&merged, "a").unwrap();
         assert_eq!(catalog, seen(9));
         assert!(memory.contains("kill") && memory.contains("pause"));

@@ -223,6 +223,7 @@ mod tests {
 {"time":3,"type":"fault","id":1,"prepared":2,"in_transit":false}
 {"time":4,"type":"end"}
 "#;
+
         let read_version = |version: u32| {
             std::fs::write(folder.shards(), format!("{{\"shards\":{version}}}{lines}")).unwrap();
             read(&folder).map(|(records, _)| records.len())

@@ -160,6 +160,7 @@ mod tests {
     fn a_long_line_is_kept_up_to_the_limit() {
         const LIMIT: u64 = LONGEST_LINE_BYTES;
         let input = io::repeat(b'x').take(LIMIT + 5).chain(&b"\nab"[..]);
+        // Each shape has the offset, the whole length, the length that is kept, and whether a newline follows.
         assert_eq!(
             shapes(LineReader::new(BufReader::new(input))),
             [(0, LIMIT + 5, LIMIT as usize, true), (LIMIT + 6, 2, 2, false)]

@@ -74,11 +74,13 @@ pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let lines = after_survived_panics(lines);
     let error = find(lines);
     let mut parts = Vec::from_iter(error.iter().map(|error| error.report.clone()));
+    // If the error lacks its place or its message, the last lines must help to identify the crash.
     let needs_last_lines = error.is_none_or(|error| {
         let is_complete =
             error.source == Source::Sanitizer || is_rust_panic(lines[error.report.start]);
         (error.cause.functions.is_empty() || error.cause.message.is_empty()) && !is_complete
     });
+
     if needs_last_lines {
         let unindented = (0..lines.len()).filter(|index| !lines[*index].starts_with([' ', '\t']));
         parts.push(unindented.rev().nth(LAST_LINES - 1).unwrap_or(0)..lines.len());
@@ -115,6 +117,7 @@ mod tests {
 
     #[test]
     fn a_survived_panic_does_not_name_a_later_one() {
+        // After many ordinary records, the first panic counts as survived.
         for (records, expected) in [(2, "early"), (12, "fatal")] {
             let mut lines = vec!["thread 'worker' panicked at src/a.rs:1:1:", "early"];
             lines.extend(vec!["2026-01-01T10:00:00Z INFO served a request"; records]);

@@ -110,9 +110,12 @@ fn frame(lines: &[&str], index: usize) -> Option<Frame> {
     let new = |function: &str, place: &str, origin| {
         Some(Frame { line: index, function: function.to_owned(), place: place.to_owned(), origin })
     };
+
     if let Some((function, origin)) = native_frame(line) {
         return new(function, "", origin);
     }
+
+    // A sanitizer.
     if let Some(place) = sanitizer_place(line)
         && let Some((_, frame)) = line.split_once('#')
     {
@@ -121,6 +124,8 @@ fn frame(lines: &[&str], index: usize) -> Option<Frame> {
         let function = frame.split([' ', '(']).next()?;
         return new(function, place, native_origin(function).max(origin(line)));
     }
+
+    // All other frames are indented. Those of Rust come first.
     let text = line.strip_prefix([' ', '\t'])?.trim_start();
     if let Some(function) = rust_function(line) {
         let next = lines.get(index + 1).filter(|next| next.trim_start().starts_with("at "));
@@ -128,16 +133,21 @@ fn frame(lines: &[&str], index: usize) -> Option<Frame> {
         let origin = if is_own_rust_function(function) { of_file } else { Origin::Library };
         return new(without_hash(function), "", origin);
     }
+
+    // Go prints the call on one line, and its file on the next.
     if let Some(place) = text.split(' ').next().filter(|word| word.contains(".go:")) {
         let call = previous.trim().strip_suffix(')').and_then(|call| call.rsplit_once('('));
         let path = call.map_or("", |(path, _arguments)| path);
         return new(path.rsplit('/').next()?, place, go_origin(path, place));
     }
+
+    // Python.
     if let Some(frame) = text.strip_prefix("File \"") {
         let (file, rest) = frame.split_once("\", line ")?;
         let (number, function) = rest.split_once(" in ").unwrap_or((rest, ""));
         return new(function, &format!("{file}:{}", number.trim_end_matches(',')), origin(line));
     }
+
     // This is a frame of Java, Node.js or .NET. Rust has such lines too, but indents them further.
     let is_of_rust = rust_function(previous).is_some() || line.len() - text.len() >= RUST_INDENT;
     let frame = text.strip_prefix("at ").filter(|_| !is_of_rust)?;

@@ -191,6 +191,7 @@ fn level(line: &str) -> Option<Level> {
     if let Some(level) = level_by_letter(line) {
         return Some(level);
     }
+
     for key in LEVEL_KEYS {
         let fits_format = line.starts_with('{') == key.starts_with('"');
         if fits_format && let Some((_, rest)) = line.split_once(key) {
@@ -204,6 +205,7 @@ fn level(line: &str) -> Option<Level> {
             });
         }
     }
+
     let start: String = line.chars().take(LEVEL_WITHIN).collect();
     // In a message, "error" is just a word. It is a level in capitals, in a row of brackets, or after only a time.
     let mut words = words(&start).filter(|word| word.len() > 1).enumerate();
@@ -302,6 +304,7 @@ mod tests {
             "Exception in thread \"main\" a.Failure: outer\n{frames}Caused by: b.Failure: inner\n{frames}"
         );
         let bare = format!("starting\njava.net.BindException: in use\n{frames}");
+
         for (log, expected) in [
             (
                 &*zookeeper,
@@ -342,11 +345,17 @@ mod tests {
     #[test]
     fn an_old_error_explains_nothing() {
         let served = |count| "1:00 INFO served without error\n".repeat(count);
+
+        // The server went on working after these errors.
         assert_eq!(reason(&format!("1:00 ERROR old\n{}bye", served(70))), None);
         assert_eq!(reason(&format!("1:00 ERROR old\n{}", served(30))), None);
         assert_eq!(reason(&format!("Exception in thread \"a\" a.Old\n{}", served(30))), None);
+
+        // An orderly shutdown follows, so the error may be its cause.
         let log = format!("1:00 ERROR cause\n{}1:01 INFO shutting down", served(30));
         assert_eq!(reason(&log).as_deref(), Some("1:00 ERROR cause"));
+
+        // A newer error takes the place of an old one.
         let log = format!("1:00 ERROR old\n{}1:01 ERROR new\n{}", served(9), served(9));
         assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
         let log = format!("Exception in thread \"a\" a.Old\n{}1:01 ERROR new", served(30));

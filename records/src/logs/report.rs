@@ -86,10 +86,13 @@ pub(super) fn parse<'a>(lines: &[&'a str], index: usize) -> Option<Report<'a>> {
     if line == TRACEBACK {
         return python(lines, index);
     }
+
+    // Java.
     if let Some((_, rest)) = line.split_once("Exception in thread \"") {
         let error = rest.split_once("\" ").map_or(rest, |(_thread, error)| error);
         return Some(with_causes(lines, error, index, index));
     }
+
     if line.starts_with("Node.js v") {
         let mut earlier = (1..index).rev().take(REPORT_LINES);
         let heading = earlier.find(|at| is_caret(lines[at - 1]) || is_js_error(lines[*at]))?;
@@ -99,9 +102,11 @@ pub(super) fn parse<'a>(lines: &[&'a str], index: usize) -> Option<Report<'a>> {
     if is_caret(line) && frames_start(lines, index + 2).is_some() {
         return Some(node(lines, index + 1));
     }
+
     if ERLANG_STARTS.iter().any(|start| line.starts_with(start)) {
         return Some(erlang(lines, index));
     }
+
     if line.starts_with("Fatal Python error: ")
         && let Some(thread) =
             (index..lines.len()).find(|at| lines[*at].starts_with("Current thread "))
@@ -111,11 +116,14 @@ pub(super) fn parse<'a>(lines: &[&'a str], index: usize) -> Option<Report<'a>> {
             ..Report::new(&[], line, index, index)
         });
     }
+
+    // C++.
     if line.starts_with("terminate called after throwing")
         && let Some(what) = lines.get(index + 1).filter(|next| next.contains("what():"))
     {
         return Some(Report::new(lines, format!("{line} {}", what.trim()), index, index + 1));
     }
+
     let is_heading = is_sanitizer_report(line) || line.starts_with("fatal error: ");
     (is_heading || is_single_line_error(line)).then(|| Report::new(lines, line, index, index))
 }

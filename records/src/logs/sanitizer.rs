@@ -112,16 +112,20 @@ mod tests {
             ("WARNING: ThreadSanitizer: data race (pid=7)", true),
             ("WARNING: DATA RACE\n", true),
             ("log.c:3:9: runtime error: signed integer overflow", true),
+            // A logger may put a prefix before the report, or wrap it in JSON.
             ("12:00:01 log.c:3:9: runtime error: division by zero", true),
             ("/usr/include/c++/12/chrono:3:9: runtime error: division by zero", true),
             ("gram.y:3: runtime error: load of null pointer of type 'int'", true),
             ("Jan 2 12:00:01 host store[7]: WARNING: DATA RACE", true),
             (r#"{"log":"WARNING: DATA RACE\n"}"#, true),
+            // These words are only quoted, or come from a script.
             ("12:00:01 found no WARNING: DATA RACE", false),
             ("12:00:01 include/rule.lua:3:9: runtime error: division by zero", false),
+            // The sanitizer itself has failed.
             ("==7==LeakSanitizer has encountered a fatal error.", false),
             ("==7==ERROR: AddressSanitizer: allocator is out of memory", false),
             ("WARNING: ThreadSanitizer: memory layout is incompatible", false),
+            // These messages only look like those of a sanitizer.
             ("ERROR: HtmlSanitizer: bad input", false),
             ("12:00:01: runtime error: index out of range", false),
         ] {

@@ -72,10 +72,12 @@ impl FunctionDuties {
         let function_via = |node| Function { name: attempt.f.to_owned(), node };
         let access =
             Access::new(attempt.only_reads(claim) || claim.subscriptions.contains(&attempt.f));
+
         if attempt.is_ok() && period.is_some() {
             // A node that serves changes must also serve reads.
             self.serving.extend([(attempt.node, access), (attempt.node, Access::Read)]);
         }
+
         // An empty queue, a held lock or a mismatch is neither a success nor a failure.
         let did_nothing =
             claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
@@ -85,6 +87,7 @@ impl FunctionDuties {
             }
             return;
         }
+
         if attempt.is_ok() {
             self.worked.extend([None, attempt.node].map(function_via));
             for node in BTreeSet::from([None, attempt.node, attempt.asked]) {
@@ -92,10 +95,12 @@ impl FunctionDuties {
             }
             return;
         }
+
         // A node that redirects its clients has done its part.
         if attempt.was_redirected() && attempt.node.is_some() {
             self.succeed(function_via(attempt.node), attempt, period.is_some());
         }
+
         // A failure counts against the function only while its node serves other operations of this access.
         if let Some(period) = period
             && self.serving.contains(&(attempt.node, access))

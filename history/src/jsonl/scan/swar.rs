@@ -88,9 +88,11 @@ mod tests {
                         let mut bytes = vec![b'5'; place];
                         bytes.push(byte);
                         bytes.resize(bytes.len().max(length), filler);
+
                         let run =
                             bytes.iter().take(BYTES).take_while(|byte| is_plain(byte)).count();
                         assert_eq!(plain(&bytes), run, "{bytes:?}");
+
                         let run: Vec<u8> = bytes
                             .iter()
                             .take(BYTES)
@@ -108,6 +110,7 @@ mod tests {
 
     #[test]
     fn digits_keep_their_order() {
+        // The result is the number of leading digits, and their value.
         assert_eq!(digits(b"12345678"), (8, 12_345_678));
         assert_eq!(digits(b"9071,"), (4, 9_071));
         assert_eq!(digits(b""), (0, 0));

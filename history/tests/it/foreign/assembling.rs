@@ -16,6 +16,8 @@ fn what_only_the_functions_tell_is_marked() {
         let history = read_foreign(text.as_bytes(), options).unwrap();
         (history.workload_assumed, history.initial_assumed)
     };
+
+    // Each pair says whether the workload and the initial value were assumed.
     assert_eq!(told(&options(Format::Edn)), (true, true));
     assert_eq!(told(&named(Format::Edn, "register")), (false, true));
     let initial = ForeignOptions { initial: Some(json!(0)), ..options(Format::Edn) };
@@ -30,6 +32,7 @@ fn the_order_of_the_lines_decides() {
     let history = read(Format::Edn, text);
     assert_eq!(all_said(&history), ["0 write - 1 → ok 1", "1 read - null → open"]);
     let first = &history.operations[0];
+    // The index and the time are kept as recorded, but the start and the end are positions in the file.
     assert_eq!((first.index, first.start, first.end, first.invoked), (5, 0, Some(2), Nanos(900)));
     assert!(history.warnings.is_empty());
 }
@@ -41,6 +44,7 @@ fn indexes_are_kept_only_where_all_are_there_and_increase() {
     assert_eq!(indexes(text), (vec![5, 9], vec![]));
     assert_eq!(indexes(&text.replace(", :index 5", "").replace(", :index 9", "")).0, [0, 1]);
     for odd in [
+        // An index repeats, goes back, or is missing on one of the lines.
         text.replace(":index 9", ":index 5"),
         text.replace(":index 9", ":index 2"),
         text.replace(", :index 9", ""),
@@ -65,6 +69,7 @@ fn a_process_that_goes_on_after_info_gets_a_fresh_number() {
     assert_eq!(
         all_said(&history),
         [
+            // 7 is the highest number in the file, so process 0 goes on as 8 and then as 9.
             "0 write - 1 → info [\"timeout\",3]",
             "7 write - 2 → open",
             "8 write - 3 → info -",
@@ -184,16 +189,20 @@ fn the_workload_is_deduced_only_where_one_is_possible() {
         (&[("generate", "nil", "1")], Some("unique-ids")),
         (&[("broadcast", "1", "1"), ("read", "nil", "[1]")], Some("broadcast")),
         (&[("echo", "1", "1")], Some("echo")),
+        // Reads alone and adds alone each fit several workloads.
         (&[("read", "nil", "1")], None),
         (&[("add", "1", "1")], None),
+        // Lists speak for a set as often as numbers speak for a counter.
         (&[("add", "1", "1"), ("read", "nil", "[1]"), ("read", "nil", "1")], None),
         (&[("append", "1", "1"), ("read", "nil", "[1]")], None),
         (&[("txn", "[[:w 1 2] [:r 1 nil]]", "[]")], Some("rw-register")),
+        // No workload mixes writes and appends.
         (&[("txn", "[[:w 1 2] [:append 1 2]]", "[]")], None),
         (
             &[("transfer", "{:from 1 :to 2 :amount 1}", "nil"), ("read", "nil", "{1 2}")],
             Some("bank"),
         ),
+        // No workload has `jump` or `withdraw`.
         (&[("read", "nil", "1"), ("write", "1", "1"), ("jump", "1", "1")], None),
         (&[("withdraw", "1", "nil")], None),
     ] {
@@ -208,6 +217,7 @@ fn the_workload_is_deduced_only_where_one_is_possible() {
             (found, _) => panic!("{lines:?}: {found:?}, expected {workload:?}"),
         }
     }
+
     let nemesis = "{:process :nemesis, :type :info, :f :kill}\n";
     assert!(refused(Format::Edn, nemesis).contains("no client invokes anything"));
 }
@@ -289,9 +299,11 @@ fn options_replace_what_the_bytes_do_not_say() {
     let history = read(Format::Jsonl, ours);
     assert_eq!((&*history.header.workload, &history.header.initial), ("kv", &json!(3)));
     assert_eq!(all_said(&history), ["0 read a null → open"]);
+
     let given = ForeignOptions { format: Format::Jsonl, workload: Some("set".to_owned()), ..given };
     let history = read_foreign(ours.as_bytes(), &given).unwrap();
     assert_eq!((&*history.header.workload, &history.header.initial), ("set", &json!(0)));
+
     let given = ForeignOptions { independent: true, ..options(Format::Jsonl) };
     assert!(refused_with(&given, ours).contains("its keys are in its `key` fields"));
 }
@@ -309,6 +321,7 @@ fn a_client_with_a_name_is_refused_and_not_dropped() {
 
 #[test]
 fn fractions_and_dates_order_the_events() {
+    // Returns the values of two writes in their final order, and the number of warnings.
     let writes = |first: &str, second: &str| {
         let line = |value, time| {
             format!(
@@ -320,6 +333,7 @@ fn fractions_and_dates_order_the_events() {
             history.operations.into_iter().map(|operation| operation.input).collect();
         (json!(values), history.warnings.len())
     };
+
     for (earlier, later) in [
         ("9.5", "10.25"),
         ("9.5", "10"),
@@ -331,6 +345,8 @@ fn fractions_and_dates_order_the_events() {
         assert_eq!(writes(earlier, later), (json!([1, 2]), 0), "{earlier} {later}");
         assert_eq!(writes(later, earlier), (json!([2, 1]), 1), "{later} {earlier}");
     }
+
+    // Times that cannot be used leave the order of the lines, with a warning.
     assert_eq!(writes("7", "-1"), (json!([1, 2]), 1));
     assert_eq!(writes(r#""noon""#, r#""dawn""#), (json!([1, 2]), 1));
 }

@@ -19,6 +19,7 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
     assert_eq!(
         all_said(&history),
         [
+            // The indexes give the order within the process.
             r#"1 txn - [["w","x",1]] → fail -"#,
             r#"1 txn - [["r","x",null],["w","x",2]] → ok [["r","x",1],["w","x",2]]"#,
         ]
@@ -27,16 +28,20 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
     assert!(history.warnings[0].contains("no real time"), "{:?}", history.warnings);
     assert_eq!(line_of_event(text.as_bytes(), Format::Edn, history.operations[1].index), Some(1));
 
+    // Without a process, each operation gets its own.
     let unnamed = r#"[{"type":"ok","value":[["append",1,1]]},{"type":"ok","value":[["r",1,[1]]]}]"#;
     let history = read(Format::Elle, unnamed);
     assert_ne!(history.operations[0].process, history.operations[1].process);
+
     let bank = "0\t:ok\t:transfer\t{:from 0, :to 1, :amount 1}\n1\t:ok\t:read\t[1 2]\n";
     assert_eq!(all_said(&read(Format::Txt, bank))[1], "1 read - null → ok [1,2]");
+
     let unnamed = "{:type :ok, :f :transfer, :value {:from 0, :to 1, :amount 1}}\n\
                    {:type :ok, :f :read, :value [1 2]}\n";
     let history = read(Format::Edn, unnamed);
     assert_ne!(history.operations[0].process, history.operations[1].process);
     assert!(all_said(&history)[1].ends_with(" read - null → ok [1,2]"));
+
     let register = "0\t:ok\t:write\t1\n1\t:ok\t:read\t1\n";
     assert!(refused(Format::Txt, register).contains("lists only completions"));
 }
@@ -47,11 +52,13 @@ fn lists_of_micro_operations_are_transactions_under_any_name() {
     let again = ("write", "[[:w 1 2]]", "[[:w 1 2]]");
     let look = ("read", "[[:r 1 nil]]", "[[:r 1 1]]");
     for (operations, workload) in [
+        // Long-fork writes each key once, in a transaction of one step.
         (&[once, look][..], "long-fork"),
         (&[once, again, look], "rw-register"),
         (&[("txn", "[[:r 2 nil] [:w 1 1]]", "nil"), look], "rw-register"),
         (&[("append", "[[:append 1 1]]", "nil"), ("read", "[[:r 1]]", "[[:r 1 [1]]]")], "append"),
         (&[("txn", "[[:write 1 1]]", "nil"), ("txn", "[[:read 1 nil]]", "nil")], "rw-register"),
+        // The read has no micro-operations as its argument, so the list is just a value.
         (&[("write", "[[:w 1 1]]", "nil"), ("read", "nil", "[[:w 1 1]]")], "register"),
         (&[("assign", "[1]", "[1]"), ("txn", "[[:send 1 1] [:poll]]", "nil")], "kafka"),
     ] {
@@ -87,8 +94,11 @@ fn tests_that_no_workload_judges_are_refused_by_name() {
         assert!(refused(Format::Txt, &text).contains(&expected), "{text}");
         assert!(refused_with(&named(Format::Txt, name), &text).contains(&expected), "{text}");
     }
+
     let as_set = history::read_foreign(inserts.as_bytes(), &named(Format::Txt, "set")).unwrap();
     assert_eq!(all_said(&as_set)[0], "0 add - 0 → ok 0");
+
+    // One read that returns a number is enough to make it a register.
     let one_odd = inserts + &txt(&[("read", "nil", "0")]);
     assert_eq!(read(Format::Txt, &one_odd).header.workload, "register");
 }

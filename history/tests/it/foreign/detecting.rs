@@ -37,6 +37,7 @@ fn each_format_is_told_by_its_first_operation() {
 #[test]
 fn what_does_not_tell_is_nothing() {
     for text in [
+        // No operation at all.
         "",
         " \n",
         "[]",
@@ -46,26 +47,35 @@ fn what_does_not_tell_is_nothing() {
         "{:a 1}",
         "{\"a\":1}",
         "[{\"history\":1}]",
+        // The first operation is incomplete or malformed.
         "{:type :invoke",
         "{\"type\":\"invoke\"",
         "{:type :nothing}",
         "[[[",
         "{:type 3}",
+        // Nearly a line of `history.txt`.
         "0\t:invoke\t:read\n",
         "0\tinvoke\tread\tnil\n",
         "a\tb\tc\td\n",
         "0\t:invoke\t:read\tnil",
+        // Nearly a log of Jepsen.
         "INFO  jepsen.util - 3 is up\n",
         "{:type :ok :value \"\nINFO  jepsen.util - 0 :invoke :read nil\n",
         "INFO  jepsen.util - 3 :inv\n",
     ] {
         assert_eq!(Format::detect(text.as_bytes()), None, "{text}");
     }
+
+    // The start of a gzip file.
     assert_eq!(Format::detect(b"\x1f\x8b\x08\x00"), None);
+
+    // A cut or invalid character after the first operation does not matter.
     let cut = [EDN.as_bytes(), "\"☺".as_bytes(), b"\xff"].concat();
     for end in EDN.len()..=cut.len() {
         assert_eq!(Format::detect(&cut[..end]), Some(Format::Edn));
     }
+
+    // Deep nesting must not overflow the stack.
     assert_eq!(Format::detect("[".repeat(1_000_000).as_bytes()), None);
 }
 

@@ -17,6 +17,7 @@ fn every_notation_has_its_value() {
         (":jepsen.core/a.b", json!("jepsen.core/a.b")),
         ("...", json!("...")),
         ("some/symbol", json!("some/symbol")),
+        // Numbers keep their exact value.
         ("-7", json!(-7)),
         ("+7", json!(7)),
         ("0", json!(0)),
@@ -31,8 +32,10 @@ fn every_notation_has_its_value() {
         ("0.1234567890123456789M", number("0.1234567890123456789")),
         ("1.50M", json!(1.5)),
         ("5M", json!(5)),
+        // JSON has no ratios and no NaN.
         ("1/3", json!({"$number": "1/3"})),
         ("##NaN", json!({"$number": "##NaN"})),
+        // Characters become strings.
         (r"\a", json!("a")),
         (r"\newline", json!("\n")),
         (r"\u263a", json!("☺")),
@@ -40,6 +43,7 @@ fn every_notation_has_its_value() {
         (r"[\; \u]", json!([";", "u"])),
         (r#""a\tb\"\\ é \u263a \ud83d\ude00 \101""#, json!("a\tb\"\\ é ☺ 😀 A")),
         ("\"two\nlines\"", json!("two\nlines")),
+        // Every collection becomes an array or an object. Sets are sorted, and keys become text.
         ("[1, 2 ,3]", json!([1, 2, 3])),
         ("(1 (2))", json!([1, [2]])),
         ("#{1 2}", json!([1, 2])),
@@ -48,9 +52,11 @@ fn every_notation_has_its_value() {
         ("{[1 \"x\"] :y}", json!({"[1,\"x\"]": "y"})),
         ("{#{2 1} :y, 1/3 :z}", json!({"[1,2]": "y", "1/3": "z"})),
         ("#:node{:a 1}", json!({"node/a": 1})),
+        // Tags are dropped.
         ("#jepsen.independent.Tuple[1 2]", json!([1, 2])),
         ("#inst \"2020-01-01\"", json!("2020-01-01")),
         ("#object[a.B 0x1f \"s\"]", json!(["a.B", "0x1f", "s"])),
+        // Each `#_` discards one value, and `;` begins a comment.
         ("[1 #_2 #_ #_ 3 4 5 ; six\n 7]", json!([1, 5, 7])),
     ] {
         assert_eq!(written(edn), value, "{edn}");
@@ -59,6 +65,7 @@ fn every_notation_has_its_value() {
 
 #[test]
 fn what_has_no_value_is_refused_where_it_stands() {
+    // Columns count as if the value began in column 51. In the line below, it begins six columns later.
     for (edn, column, problem) in [
         ("012", 51, "`012` is not a number"),
         ("1x", 51, "`1x` is not a number"),
@@ -122,6 +129,8 @@ fn nesting_is_bounded() {
             assert!(said.contains("nested deeper than"), "{open}: {said}");
         }
     }
+
+    // A key becomes text, so each level could double the escapes of the level inside it.
     let keys = format!("{}\"\\\"\"{}", "{".repeat(16), " 1}".repeat(16));
     assert!(written(&keys).to_string().len() < 10 * keys.len(), "quotes of quotes were quoted");
 }

@@ -77,6 +77,7 @@ fn txt_is_cells_between_tabs() {
         ]
     );
     assert_eq!(history.nemesis[0].value, json!("Cut off {:n1 \""));
+
     for (text, said) in [
         ("0\t:invoke\t:read\n", "line 1, column 1: expected process, type, function and value"),
         ("0\t:invok\t:read\tnil\n", "line 1, column 3: :type is :invok"),
@@ -101,6 +102,8 @@ fn txt_errors_go_on_over_lines() {
         1\t:invoke\t:read\tnil\n1\t:ok\t:read\t1\n";
     let expected = ["0 write - 1 → info indeterminate: the answer was", "1 read - null → ok 1"];
     assert_eq!(all_said(&read(Format::Txt, text)), expected);
+
+    // A damaged operation must not pass for one more line of the error.
     for (damaged, column) in [
         ("1\tinvoke\t:read\tnil", 3),
         ("1\t:invok\t:read\tnil", 3),
@@ -113,6 +116,8 @@ fn txt_errors_go_on_over_lines() {
         let said = refused(Format::Txt, &text.replace("1\t:invoke\t:read\tnil", damaged));
         assert!(said.starts_with(&format!("line 9, column {column}: ")), "{damaged}: {said}");
     }
+
+    // Only an error may go on over several lines.
     let no_error = text.replace("\tindeterminate: the answer was", "");
     assert!(refused(Format::Txt, &no_error).starts_with("line 4, column 1: "));
 }
@@ -135,10 +140,12 @@ fn txt_may_have_blanks_for_tabs() {
 fn a_last_line_without_newline_is_left_out_where_values_do_not_end_themselves() {
     let txt = "0\t:invoke\t:write\t34\n0\t:ok\t:write\t3";
     let log = "INFO  jepsen.util - 0\t:invoke\t:write\t34\nINFO  jepsen.util - 0\t:ok\t:write\t3";
+    // A closed list and `nil` are complete without a newline. An open list is not.
     for (value, is_left_out) in [("[[1] [2]]", false), ("nil", false), ("[[1] [2]", true)] {
         let text = format!("0\t:invoke\t:write\tnil\n0\t:ok\t:write\t{value}");
         assert_eq!(read(Format::Txt, &text).left_out, is_left_out, "{value}");
     }
+
     for (format, text) in [(Format::Txt, txt), (Format::Log, log)] {
         let history = read(format, text);
         assert_eq!(all_said(&history), ["0 write - 34 → open"]);
@@ -195,6 +202,7 @@ fn log_knows_the_lines_of_later_versions() {
         INFO [2019-04-01 11:25:23,798] jepsen worker 0 - jepsen.util 0\t:info\t:write\t7\t[:crash \"it\\n broke\"]\n\
         \tat a.stack.Trace\n\
         2024-08-10 07:24:27,635{GMT}\tINFO\t[jepsen worker 2] jepsen.util: 2\t:invoke\t:read\tnil\n";
+
     assert_eq!(Format::detect(text.as_bytes()), Some(Format::Log));
     let history = read(Format::Log, text);
     assert_eq!(
@@ -222,6 +230,8 @@ fn log_refuses_what_looks_like_an_operation_and_is_none() {
         let found = refused(Format::Log, &text);
         assert!(found.starts_with(said), "{line}: {found}");
     }
+
+    // Lines of another logger are skipped, which leaves no operation.
     let none = refused(Format::Log, "INFO  jepsen.utils 3 :invoke :read nil\nnothing\n");
     assert!(none.starts_with("line 3, column 1: there is no operation"), "{none}");
 }
@@ -294,11 +304,14 @@ fn elle_goes_by_times_where_they_go_back() {
         };
         lines.into_iter().enumerate().map(line).collect::<String>()
     };
+
+    // Returns the order, the start and the end of the read, and the number of warnings.
     let orders = |times| {
         let history = read(Format::Elle, &text(times));
         let read = &history.operations[1];
         (history.order, read.start, read.end, history.warnings.len())
     };
+
     assert_eq!(orders([10, 20, 30, 40]), (Order::Position, 2, Some(3), 0));
     assert_eq!(orders([7, 7, 7, 7]), (Order::Position, 2, Some(3), 0));
     assert_eq!(orders([10, 20, 20, 40]), (Order::Time, 20, Some(40), 1), "they are concurrent");
@@ -327,6 +340,7 @@ fn elle_refuses_what_json_readers_forgive() {
         let found = refused(Format::Elle, &text);
         assert!(found.starts_with(said), "{text}: {found}");
     }
+
     let deep = op.replace("1}", &format!("{}{}}}", "[".repeat(9999), "]".repeat(9999)));
     assert!(refused(Format::Elle, &deep).contains("recursion limit"));
 }
@@ -360,10 +374,15 @@ fn bytes_that_are_no_text_are_refused_where_they_stand() {
 #[test]
 fn a_last_number_is_complete_if_no_longer_one_could_be_right() {
     for (f, first, second, answer, is_left_out) in [
+        // No written value is longer and begins with 1.
         ("write", 1, 2, 1, false),
+        // 1 may be the start of 12.
         ("write", 1, 12, 1, true),
+        // 3 was never written, so it is not known to be complete.
         ("write", 1, 2, 3, true),
+        // The sum cannot exceed 3.
         ("add", 1, 2, 3, false),
+        // 1 may be the start of 13.
         ("add", 6, 7, 1, true),
     ] {
         let text = format!(
@@ -390,6 +409,7 @@ fn a_regular_expression_is_read_as_its_text() {
 #[test]
 fn an_odd_answer_does_not_hide_the_workload() {
     for (answers, workload) in [
+        // `nil` counts for neither workload, and the more common of lists and numbers decides.
         (["nil", "nil", "[1]"], "set"),
         (["[1]", "7", "[1]"], "set"),
         (["nil", "\"x\"", "99999999999999999999999"], "counter"),
@@ -407,6 +427,7 @@ fn the_line_of_an_event_is_found_by_its_index() {
     for (format, text, index) in [
         (Format::Jsonl, &*jsonl, 7),
         (Format::Edn, "; a comment\n\n{:index 7, :process 0, :type :invoke, :f :read}\n", 7),
+        // This format has no indexes, so events are numbered from 0.
         (Format::Txt, "0 :invoke :read nil\n\n1 :invoke :read nil\n", 1),
     ] {
         assert_eq!(history::line_of_event(text.as_bytes(), format, index), Some(3), "{text}");

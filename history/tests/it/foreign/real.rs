@@ -56,12 +56,14 @@ fn every_log_of_etcd_is_read_whole() {
     for (name, bytes) in logs {
         assert_eq!(Format::detect(&bytes), Some(Format::Log), "{name}");
         let history = read_foreign(&bytes, &options(Format::Log)).unwrap();
+
         let [ok, fail, info, open] = outcomes(&history);
         assert_eq!(ok, occurrences(&bytes, ":ok"), "{name}");
         assert_eq!(fail, occurrences(&bytes, ":fail"), "{name}");
         assert_eq!(info, occurrences(&bytes, ":info"), "{name}");
         assert_eq!(ok + fail + info + open, occurrences(&bytes, ":invoke"), "{name}");
         assert_eq!(history.header.workload, "register", "{name}");
+
         let mismatches = history.operations.iter().filter(|operation| {
             matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if error == "mismatch")
         }).count();
@@ -96,10 +98,13 @@ fn the_histories_of_elle_are_read_or_refused_by_name() {
             .map(|history| (history.header.workload.clone(), outcomes(&history)))
             .map_err(|error| error.to_string())
     };
+
+    // The counts are those of ok, failed, unknown and open operations.
     let append = "append".to_owned();
     assert_eq!(read("05-elle-si-without-g-single.edn", None), Ok((append.clone(), [4, 0, 0, 0])));
     assert_eq!(read("09-elle-cli-list-append-gh-30.edn", None), Ok((append.clone(), [5, 0, 0, 0])));
     assert_eq!(read("04-elle-paper-example.edn", None), Ok((append, [4, 0, 0, 0])));
+
     let said = read("09-elle-cli-counter.edn", None).unwrap_err();
     assert!(
         said.contains("the functions are `add`, which fit several workloads or none"),

@@ -43,12 +43,15 @@ fn the_form_of_the_text_changes_no_history() {
         let expected = all_said(&read(format, text));
         assert!(is_plain(text.as_bytes()));
         for saved in [
+            // Carriage returns as line ends.
             text.replace('\n', "\r"),
             text.trim_end().replace('\n', "\r") + "\n",
+            // A code block of Markdown.
             format!("```\n{text}```\n"),
             format!("```json\r\n{}```", text.replace('\n', "\r\n")),
             format!("```\n{text}"),
             format!("\u{feff}# A heading\n\n```` edn\n\n{text}\n````\n\n"),
+            // Comments above the history.
             format!("# node n1, seed 3\n#\n{text}"),
             format!("; saved by hand\n// twice\n{text}"),
         ] {
@@ -84,9 +87,12 @@ fn text_after_a_code_block_is_refused() {
 #[test]
 fn what_may_belong_to_the_history_stays() {
     for text in [
+        // In EDN, `#` also begins a tag or discards a value.
         "#jepsen.history.Op{:process 0, :type :ok}\n",
         "#_ {:process 0}\n",
+        // A carriage return within an error is not a line end.
         "0\t:info\t:read\tnil\tcurl\r100 %\n",
+        // One backtick opens no code block.
         "`a`\n",
         "\u{feff}\n\n{}",
     ] {

@@ -139,6 +139,7 @@ fn files_that_are_taken_for_a_history() {
         ("{\0:\0p\0", "is not UTF-8 text", "if it is UTF-16, save it as UTF-8"),
         (&format!("{:\0<257}ustar\x0000", "run/"), "is a tar archive", "extract it"),
     ]);
+
     let zstd = Unrecognised::explain(b"\x28\xb5\x2f\xfd\x04\x58").unwrap();
     assert_eq!(zstd.problem, "is compressed with zstd, and only gzip is read");
     let xz = Unrecognised::explain(b"\xfd7zXZ\0\0\x04").unwrap();
@@ -150,6 +151,8 @@ fn of_anything_else_nothing_is_said() {
     for text in ["", "\n\n", "hello\nworld\n", "0\t:invoke\t:read\tnil", "[[[", "a,b;c\n1,2;3\n"] {
         assert_eq!(Unrecognised::explain(text.as_bytes()), None, "{text}");
     }
+    // Binary data of no known format.
     assert_eq!(Unrecognised::explain(&[0, 159, 146, 150, 10, 255, 254, 0]), None);
+    // Deep nesting must not overflow the stack.
     assert_eq!(Unrecognised::explain("[".repeat(1_000_000).as_bytes()), None);
 }

@@ -41,6 +41,7 @@ fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failu
     let argument = context(error, ContextKind::InvalidArg).map(|name| flag(&name));
     let value = context(error, ContextKind::InvalidValue).unwrap_or_default();
     let what = argument.clone().unwrap_or_else(|| "an argument".to_owned());
+
     let failure = match error.kind() {
         ErrorKind::UnknownArgument => {
             let failure = Failure::unknown(&format!("argument {what}"));
@@ -62,6 +63,7 @@ fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failu
         }
         ErrorKind::ValueValidation => {
             let why = error.source().map(ToString::to_string).unwrap_or_default();
+            // Name the value, unless the parser's own message quotes it.
             let quotes_value = why.contains('`');
             let why = if quotes_value { why } else { format!("`{value}`: {why}") };
             Failure::usage(format!("bad value for {what}: {why}"))
@@ -79,6 +81,7 @@ fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failu
             let usage = usage.trim().trim_start_matches("Usage:").trim();
             let failure =
                 Failure::usage(format!("{what} is missing")).hint(format!("usage: {usage}"));
+
             let missing =
                 command.get_positionals().find(|argument| what == format!("`{argument}`"));
             let choices = missing.map(clap::Arg::get_possible_values).unwrap_or_default();
@@ -96,6 +99,7 @@ fn to_failure(error: &clap::Error, command: &Command, words: &[String]) -> Failu
         }
         _ => Failure::usage(first_line(error)),
     };
+
     with_suggestion(failure, error, command)
 }
 

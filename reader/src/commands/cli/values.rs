@@ -74,6 +74,8 @@ mod tests {
         assert_eq!(bytes("2GiB"), Ok(2 << 30));
         assert_eq!(bytes("512MiB"), Ok(512 << 20));
         assert_eq!(bytes("7"), Ok(7));
+
+        // A size needs a positive number, takes only binary units, and must fit into 64 bits.
         for bad in ["", "GiB", "0", "2GB", "-1", "99999999999GiB"] {
             assert!(bytes(bad).is_err(), "{bad}");
         }

@@ -27,6 +27,7 @@ pub(super) fn exhibits(
 ) -> Vec<Exhibit> {
     let Some(crash) = first_crash(check, sources.observations) else { return Vec::new() };
     let found = find_before(crash.log, crash.signal());
+
     let mut headline = headline(&crash, check, sources, injections);
     // An error that was only logged need not be the reason.
     let reason =
@@ -43,8 +44,10 @@ pub(super) fn exhibits(
     let others =
         if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
+
     let mut log = Vec::from_iter(log.iter().map(String::as_str));
     let Some(found) = found else {
+        // No error was recognised, so show the end of the log, from the node's last words if they are earlier.
         let last_lines = log.len().saturating_sub(TRACE_END_LINES);
         let start = first_of_last_words(crash.log).unwrap_or(last_lines).min(last_lines);
         let mut lines = trace(&log[start..]);
@@ -53,6 +56,7 @@ pub(super) fn exhibits(
         }
         return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
     };
+
     if !found.raiser_lines.is_empty() {
         log.splice(found.raiser_lines, ["\t(the frames of the logger)"]);
     }
@@ -78,15 +82,18 @@ fn headline(
     injections: &[Injection],
 ) -> String {
     let Crash { time, node, kind, log } = *crash;
+
     let upgrade = check.get_str(fact::UPGRADE_STEP);
     let upgrade = upgrade.map(|step| format!(" after its {step}"));
     let outage = match last_outage(injections, node, time) {
+        // The outage is named only if it lasted until the crash.
         Some(fault) if fault.end.is_none_or(|end| end >= time) => fault.noun(),
         _ => "a restart".to_owned(),
     };
     // If the node was being upgraded, the headline names the upgrade rather than the fault.
     let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
     let after_upgrade = upgrade.unwrap_or_default();
+
     if is_sanitizer_report(log) {
         return format!("a sanitizer found a defect in {node}{after_upgrade}");
     }

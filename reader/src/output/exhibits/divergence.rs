@@ -65,6 +65,7 @@ fn states(
     let mut kinds = sources.plan.iter().flat_map(|plan| &plan.kinds).map(|profile| &profile.kind);
     let kind = kinds.find(|kind| kind.nodes.contains(&suspect));
     let observations = Observation::of_kind(sources.observations, kind);
+
     let reported = observations.iter().filter_map(|observation| {
         let Observed::Replica { node, index, digests, differing } = &observation.what else {
             return None;
@@ -74,6 +75,7 @@ fn states(
     let (index, suspect_state) = reported.clone().find(|(_, replica)| replica.node == suspect)?;
     let mut replicas =
         Vec::from_iter(reported.filter(|(at, _)| *at == index).map(|(_, replica)| replica));
+
     // The suspect's state comes first, and equal states are adjacent.
     replicas.sort_by_key(|replica| {
         (replica.digests != suspect_state.digests, replica.digests, replica.node)
@@ -82,9 +84,11 @@ fn states(
     // Nodes that agree share a column.
     let groups = Vec::from_iter(replicas.chunk_by(|left, right| left.digests == right.digests));
     let keys = Vec::from_iter(suspect_state.differing.keys().take(SHOWN_KEYS).map(String::as_str));
+
     let mut table = vec![heading_row(&groups)];
     table.extend(keys.iter().map(|key| key_row(key, &groups, sources, scene.to)));
     table.extend(digest_rows(&suspect_state, &groups));
+
     let values = held_values(&keys, &groups);
     let more = if suspect_state.differing.len() > SHOWN_KEYS { "; more keys differ" } else { "" };
     let messages = quotes::about_keys(sources.folder, &keys, &values, suspects, scene.to);

@@ -192,6 +192,7 @@ pub(super) fn repeated_messages(
             *last = message;
         }
     }
+
     let mut groups = Vec::from_iter(groups.into_values().filter(|(count, _)| *count >= REPEATED));
     // Routine messages come last, and otherwise the most frequent come first.
     groups.sort_by_key(|(count, last)| (last.content.weight == Weight::Routine, Reverse(*count)));
@@ -218,6 +219,8 @@ pub(super) fn about_keys(
         let is_shortened = content.text.contains('…');
         *sent <= end && (has_key || (is_shortened && has_value))
     });
+
+    // Sort the most telling first: those that reached a suspect, and among them the latest.
     messages.sort_by_key(|message| {
         let reached_suspect =
             suspects.contains(&NodeId(message.to)) && message.fate == Fate::Delivered;
@@ -226,6 +229,8 @@ pub(super) fn about_keys(
     let mut seen = BTreeSet::new();
     messages.retain(|message| seen.insert(message.content.text.clone()));
     messages.truncate(KEY_MESSAGES);
+
+    // The chosen messages are shown in the order of time.
     messages.sort_by_key(|message| message.sent);
     messages
         .iter()

@@ -21,6 +21,7 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     let stuck = check.failed_nodes();
     let interval = (scene.until.0 - scene.to.0) / INTERVALS;
     let times = Vec::from_iter((0..=INTERVALS).map(|step| Nanos(scene.to.0 + step * interval)));
+
     let mut exhibits = Vec::new();
     // With shards, a node's status describes only the group that holds the map.
     if sources.plan.is_none_or(|plan| plan.shards.is_none()) {
@@ -29,13 +30,16 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     if check.reason() != Some(Reason::NodeBehind) {
         exhibits.push(operations(sources, &times));
     }
+
     let errors = check.failures().into_iter().next().map(|failure| failure.logged_errors);
     let title = "The errors that the nodes logged and survived".to_owned();
     exhibits.push(Exhibit::of_lines(title, errors.unwrap_or_default()));
+
     let stall = scene.to..=scene.until;
     let mut repeated = LogDigest::read(sources.folder, &stall).repeated(&stuck);
     repeated.extend(quotes::repeated_messages(sources.folder, &stall, &stuck));
     exhibits.push(Exhibit::of_lines("What repeats in that time".to_owned(), repeated));
+
     let rare =
         LogDigest::read(sources.folder, &(scene.from..=scene.until)).rarest(&stuck, RARE_LINES);
     let title = format!("The rarest lines since {}", time_label(&scene.from));

@@ -27,6 +27,7 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     } else {
         None
     };
+
     let (message, mut lines) = match violation {
         Some(violation) => {
             let explanation = &violation.explanation;
@@ -49,6 +50,7 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
             (&check.message, lines)
         }
     };
+
     for failure in check.failures().iter().take(failure_lines::LISTED) {
         lines.push(format!("Failure: {}", failure_lines::one_line(failure)));
     }

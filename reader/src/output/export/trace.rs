@@ -91,6 +91,7 @@ pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
     let mut trace = Trace::default();
     trace.violations(page);
     trace.faults(page);
+
     for lane in &page.nodes {
         for stretch in &lane.stretches {
             trace.slice(
@@ -102,6 +103,7 @@ pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
             );
         }
     }
+
     for operation in
         history.operations.iter().filter(|operation| operation.process != Process::Nemesis)
     {
@@ -115,6 +117,7 @@ pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
         let node = operation.node;
         let args =
             json!({"index": index, "key": key, "node": node, "outcome": outcome, "error": error});
+
         let (start, end) = clock.span(operation);
         let name = describe(history, operation);
         trace.slice(
@@ -125,5 +128,6 @@ pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
             &args,
         );
     }
+
     format!("{{\"traceEvents\":[\n{}\n]}}\n", trace.events.join(",\n"))
 }

@@ -93,6 +93,7 @@ impl Inputs {
                 })
             }
         };
+
         let (mut inputs, note) = match judged {
             Ok((history, verdict)) => (
                 Self::without_history(folder).with_verdict(history, verdict),
@@ -296,6 +297,7 @@ fn files(folder: &RunFolder, nodes: u16) -> Vec<String> {
         folder.clients_log(),
     ];
     let logs = (1..=nodes).map(|number| folder.node_log(NodeId(number)));
+
     top.into_iter()
         .chain(logs)
         .filter(|path| path.is_file())

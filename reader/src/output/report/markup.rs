@@ -31,7 +31,7 @@ pub fn document(title: &str, body: Markup, data: Option<Value>, script: &str) ->
             body {
                 (inert(body))
                 @if let Some(data) = data {
-                    // A script knows no entities. Without `<`, the JSON cannot close its element.
+                    // A script element does not decode entities. Without `<`, the JSON cannot close the element.
                     script type="application/json" id="data" {
                         (PreEscaped(data.to_string().replace('<', "\\u003c")))
                     }

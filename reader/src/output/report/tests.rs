@@ -130,16 +130,19 @@ fn moments_and_the_strike_before_a_crash_are_shown() {
         Check::new("crashes", Verdict::Invalid, "n1 ended by itself").fact("origin", origin),
         Check::new("coverage", Verdict::Valid, "").fact("moments", moments),
     ];
+
     let folder = tempfile::tempdir().unwrap();
     fs::copy(testdata("invalid").join("plan.json"), folder.path().join("plan.json")).unwrap();
     let verdict = json!(VerdictDocument::of("run", checks));
     fs::write(folder.path().join("verdict.json"), verdict.to_string()).unwrap();
+
     let html = render(&RunFolder::open(folder.path()).unwrap());
     for told in [
         "Fault:</b> n1 lost power before the sync of <code>&lt;wal&gt;</code>",
         "tested 1 of the 4 injection points",
         "<td>5 s</td>",
         "<li><code>connect",
+        // Three points were never tested, and the verdict names one.
         "lists the other 2.",
     ] {
         assert!(html.contains(told), "{told}");

@@ -146,6 +146,7 @@ impl Terminal {
         if let Event::Injected { .. } = event {
             state.faults += 1;
         }
+
         if let Some(ProgressTiming { elapsed, interval }) = ProgressTiming::of(event, at) {
             let every = if self.live { REDRAW } else { interval };
             let is_too_soon = state.last_progress.is_some_and(|last| at < last + every);
@@ -155,6 +156,7 @@ impl Terminal {
             }
             state.last_progress = Some(at);
         }
+
         if self.live
             && let Some(text) = status::live(event, at)
         {
@@ -163,6 +165,7 @@ impl Terminal {
             state.drawn = true;
             return Some(style.live(&text));
         }
+
         let line = if self.verbose {
             status::line(event, at)?
         } else if self.is_for_series {
@@ -175,6 +178,7 @@ impl Terminal {
         } else {
             status::brief(event, at, state.faults)?
         };
+
         state.drawn = false;
         Some(self.style.status(&line) + "\n")
     }

@@ -58,12 +58,14 @@ fn inert(text: &str) -> String {
     let mut controls = Controls::default();
     let mut is_line_start = true;
     let mut rest = text;
+
     while let Some(c) = rest.chars().next() {
         if let Some((colour, after)) = split_colour(rest) {
             let _ = write!(out, "\x1b[{colour}m");
             rest = after;
             continue;
         }
+
         let is_control = controls.is_unsafe(c) && !matches!(c, '\n' | '\t');
         let opens_ci_command = c == '[' && out.ends_with("##");
         if is_control || opens_ci_command {
@@ -74,7 +76,8 @@ fn inert(text: &str) -> String {
             }
             out.push(c);
         }
-        // The runner skips white space, and its comparison may ignore invisible characters.
+
+        // GitHub's runner skips white space before `::`, and may ignore invisible characters.
         is_line_start = c == '\n' || (is_line_start && (c.is_whitespace() || c.width() == Some(0)));
         rest = &rest[c.len_utf8()..];
     }
@@ -181,10 +184,15 @@ mod tests {
     #[test]
     fn nothing_is_left_to_execute() {
         for (text, printed) in [
+            // Control characters, and one that reverses the direction of the text.
             ("a\x1b]0;b\x07\r\u{9b}\u{202e}", r"a\u001b]0;b\u0007\u000d\u009b\u202e"),
+            // `::` is a command only at the start of a line, even after invisible characters.
             ("::a\n \t\u{a0}\u{200b}::b::\n", "\\::a\n \t\u{a0}\u{200b}\\::b::\n"),
+            // `##[` is a command anywhere.
             ("at [::1]:80 ###[error]", r"at [::1]:80 ###\u005berror]"),
+            // Colours pass, but the code that hides text does not.
             ("\x1b[2m::a\x1b[0m\x1b[8m", "\x1b[2m\\::a\x1b[0m\\u001b[8m"),
+            // A mark of direction passes only after right-to-left text.
             ("\u{200e}א \u{200e}→", "\\u200eא \u{200e}→"),
         ] {
             assert_eq!(inert(text), printed);

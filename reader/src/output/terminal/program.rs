@@ -108,7 +108,9 @@ mod tests {
         for (command, printed) in [
             ("harness logs harness -v", r"a\ b/reader logs harness -v"),
             ("xz -dc FILE | harness check -", r"xz -dc FILE | a\ b/reader check -"),
+            // The reader has no `shrink`.
             ("harness shrink RUN", "harness shrink RUN"),
+            // Here `harness` is an argument.
             ("gdb harness core", "gdb harness core"),
         ] {
             assert_eq!(reader.in_command(command), printed);

@@ -27,10 +27,13 @@ impl Progress {
         if quiet {
             return Self { events: None, thread: None };
         }
+
         let (sender, events) = channel();
         let start = Instant::now();
         let terminal = Terminal::new(quiet);
         terminal.emit(Duration::ZERO, first.clone());
+
+        // Repeat the latest event, so that its elapsed time keeps running.
         let repeat = move || {
             let mut event = first;
             loop {
@@ -47,6 +50,7 @@ impl Progress {
             }
             terminal.finish();
         };
+
         // If the thread cannot be started, the command continues without a progress line.
         let thread = std::thread::Builder::new().spawn(repeat).ok();
         Self { events: Some(sender), thread }

@@ -25,6 +25,7 @@ fn leading(leader: NodeId, term: u64) -> String {
 pub fn line(event: &Event, at: Duration) -> Option<String> {
     let timed = |word: &str, facts: String| timed_line(word, &facts, at);
     let untimed = |word: &str, facts: String| format!("{word:>12} {facts}");
+
     Some(match event {
         Event::Planned { workload, system, nodes, clients, seed } => untimed(
             "Planning",

@@ -267,6 +267,7 @@ pub fn one_line(
         0 => parts.push("no fault was injected".to_owned()),
         injected => parts.push(count(injected, "fault")),
     }
+
     let ids = Vec::from_iter(failures(document).iter().map(DistinctFailure::id));
     if !ids.is_empty() {
         parts.push(printable(&ids.join(", ")));
@@ -276,6 +277,7 @@ pub fn one_line(
     } else if let Some(check) = document.deciding_check() {
         parts.push(format!("{}: {}", check.title(), printable(check.headline())));
     }
+
     parts.push(style.path(place));
     style.unbroken_in_pipes().labelled(&word, &parts.join(" · ")) + "\n"
 }
@@ -307,21 +309,25 @@ fn unwritable(error: serde_json::Error) -> Failure {
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
+    // A length that rounds to 0 ms, or that no run can have, is left out.
     let has_plausible_length =
         (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run);
     if has_plausible_length {
         parts.push(short(Duration::from_secs_f64(document.seconds.run)));
     }
     parts.extend(document.tested_classes());
+
     // The workload's check comes first, unless only the user's programs worked.
     let first = document.checks.first().and_then(Check::known_name);
     if matches!(first, Some(CheckName::Assertions | CheckName::Programs | CheckName::Crashes)) {
         return style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
     }
+
     parts.push(count(total.total(), "operation"));
     let [ok, fail, info] = [total.ok, total.fail, total.info].map(thousands);
     let outcomes = format!("({ok} ok, {fail} failed, {info} unknown)");
     let line = style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
+
     let fits = wrap::width(&line) + outcomes.len() < style.width();
     if fits {
         format!("{line} {outcomes}")
@@ -419,15 +425,18 @@ pub(super) fn next(
 ) -> Vec<String> {
     let mut lines = Vec::new();
     let has_failed = document.verdict != Verdict::Valid;
+
     if is_verbose && let Some(seed) = &context.seed {
         let note = style.dim("fixes the plan, not the timing");
         lines.push(style.labelled("Seed", &format!("{}   {note}", style.path(seed))));
     }
+
     if let Some(path) = &context.report {
         lines.push(style.labelled("Report", &style.path(path)));
     } else if has_failed && let Some(arguments) = &context.report_arguments {
         lines.push(style.command("Report", &format!("harness report {arguments}")));
     }
+
     if is_verbose
         && document.violations().next().is_some()
         && let Some(path) = &context.counterexample
@@ -435,6 +444,7 @@ pub(super) fn next(
         let command = format!("harness check {}{}", shell_path(path), model_flag(document));
         lines.push(style.command("Recheck", &command));
     }
+
     if has_failed && let Some(path) = &context.replay {
         let mut commands = next_steps::commands(&document.checks, path);
         if is_verbose || commands.is_empty() {

@@ -96,6 +96,7 @@ fn golden_status_lines() {
                 text.push_str(&format!("      |{line}\n"));
             }
             if let Some(line) = live {
+                // A live line leaves the last column free, so that it cannot wrap.
                 assert_fits(&line, 79);
                 text.push_str(&format!("live  |{line}\n"));
             }
@@ -106,6 +107,7 @@ fn golden_status_lines() {
 
 #[test]
 fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
+    // Returns the permanent lines for 40 s of work, with a fault each second.
     let shown = |live, verbose| {
         let terminal = Terminal { style: Style::default(), live, verbose, ..Terminal::new(false) };
         let mut state = ScreenState::default();
@@ -125,6 +127,7 @@ fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
         lines.retain(|line| line.ends_with('\n'));
         lines
     };
+
     let working = |at| format!("     Working {at} s / 60 s   1,244 op/s   {at} faults so far\n");
     assert_eq!(shown(false, false), [working(15), working(30)]);
     assert!(shown(true, false).is_empty());
@@ -143,6 +146,7 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
     ] {
         plan.omitted.push(Omitted { fault: fault.to_owned(), reason: reason.to_owned() }.into());
     }
+
     let events = status::omissions(&plan, false, false);
     let lines = events.iter().filter_map(|event| status::line(event, Duration::ZERO));
     let expected = [
@@ -287,6 +291,7 @@ fn summaries(plain: Style) -> String {
     let valid = Check::new("linearizable", Verdict::Valid, "64 of 64 keys are legal");
     let mut weak = valid.clone();
     weak.warnings.push("no change of leader was observed".to_owned());
+
     let mut unknown = Check::new("linearizable", Verdict::Unknown, "budget spent on 5 keys")
         .fact("algorithms", "blocks 3, search 56")
         .fact("keys", 64);
@@ -300,14 +305,17 @@ fn summaries(plain: Style) -> String {
         })
         .collect();
     unknown.hints.push("search longer: `harness check … --budget 10m`".to_owned());
+
     let mut invalid =
         Check::new("linearizable", Verdict::Invalid, "key k17 (the other 63 are valid)");
     invalid.violations.push(explained_violation());
     let failed = document(Verdict::Invalid, invalid.clone());
+
     let mut foreign = Check::new("linearizable", Verdict::Invalid, "no order is legal")
         .fact("algorithms", "search 1")
         .fact("algorithm", "search");
     foreign.violations.push(violation_by_place());
+
     let mut text = String::new();
     for check in [valid, weak, unknown, invalid, foreign] {
         let document = document(check.verdict, check);
@@ -318,10 +326,12 @@ fn summaries(plain: Style) -> String {
     text.push_str(&files::judged("history.edn", "register", &failed, &plain));
     text.push_str(&summary::first_failure(&failed, &context(), &plain));
     text.push_str(&summary::series_conclusion(&failed, &context(), &plain));
+
     let verdicts = [Verdict::Valid, Verdict::Valid, Verdict::Unknown];
     text.push_str(&summary::series_totals(&verdicts, Some(3), &plain));
     text.push_str(&summary::series_totals(&[Verdict::Valid, Verdict::Invalid], None, &plain));
     text.push_str(&summary::series_totals(&[Verdict::Error], Some(20), &plain));
+
     let failure = Failure::environment("n3 did not become ready within 10 s")
         .details(["its last line".to_owned()])
         .hint("its log is results/latest/nodes/n3/log");
@@ -380,8 +390,10 @@ fn colour_changes_no_word() {
 #[test]
 fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
     for (name, fact, count, has_row) in [
+        // No state was read, so the pass says nothing.
         ("states", "read", 0, true),
         ("states", "read", 3, false),
+        // Messages may be missing from the record.
         ("protocol", "killed_lives", 1, true),
         ("protocol", "dropped", 1, true),
         ("protocol", "dropped", 0, false),
@@ -402,6 +414,7 @@ fn a_series_keeps_no_progress_and_repeats_no_line() {
         let line = terminal.show(&mut state, Duration::ZERO, &event).unwrap_or_default();
         words.extend(line.split_whitespace().next().map(str::to_owned));
     }
+
     assert_eq!(words, ["Planning", "Seeding", "Naming", "Omitting", "Stopping"]);
     assert_eq!(state.release_warnings(true), ["     Warning n3 did not answer for 4 s"]);
     terminal.show(&mut state, Duration::ZERO, &Event::Warning("beside a failure".to_owned()));
@@ -411,6 +424,7 @@ fn a_series_keeps_no_progress_and_repeats_no_line() {
 #[test]
 fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
     for (verdict, is_verbose, is_shown) in [
+        // Only an invalid verdict hides them, and only without `--verbose`.
         (Verdict::Valid, false, true),
         (Verdict::Invalid, false, false),
         (Verdict::Invalid, true, true),

@@ -207,6 +207,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let folder = RunFolder::at(directory.path());
         folder.create_node(NodeId(1)).unwrap();
+
         let mut log = String::new();
         let mut index = "{\"times\":1}\n".to_owned();
         for second in seconds {
@@ -215,6 +216,7 @@ mod tests {
         }
         write_text(&folder.logs()[0].path, &log).unwrap();
         write_text(&folder.logs()[0].index(), &index).unwrap();
+
         let fault = Injection {
             began: Nanos(5 * SECOND),
             end: Some(Nanos(8 * SECOND)),
@@ -225,6 +227,7 @@ mod tests {
         let history = history(is_served);
         let facts =
             Facts { nodes: 1, injections: &[fault], observations: &[stop], ..Facts::of(&history) };
+
         let mut document =
             VerdictDocument::of("run", vec![Check::new("crashes", Verdict::Valid, "")]);
         add(&mut document, &Evidence { folder: Some(&folder), ..Evidence::of(facts) });
@@ -234,6 +237,7 @@ mod tests {
     #[test]
     fn an_error_is_a_lead_if_it_is_new_and_outlasts_the_recovery() {
         assert_eq!(count("ERROR stuck", 6..20, |_| true), 1);
+        // Four errors exceed the limit. In each of the other cases, the text says why it is no lead.
         assert_eq!(count("ERROR w\nERROR x\nERROR y\nERROR z", 6..20, |_| true), LEAD_LIMIT);
         assert_eq!(count("INFO no error", 6..20, |_| true), 0);
         assert_eq!(count("ERROR older than the fault", 4..20, |_| true), 0);

@@ -49,6 +49,8 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
                 // The turns of a rolling crash share an id.
                 failure.suspects.dedup();
             }
+
+            // Without a time, every fault may have come before the failure.
             let end = failure.time.unwrap_or(Nanos(u64::MAX));
             let earlier = effects.iter().filter(|fault| fault.began <= end);
             failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
@@ -142,6 +144,7 @@ mod tests {
         let observations = &[from_value(exit).unwrap()];
         let facts = Facts { injections, observations, ..Facts::of(&history) };
         let crashes = Check::new("crashes", Verdict::Invalid, "n2 ended").at_nodes(&[NodeId(2)]);
+
         let mut document = VerdictDocument::of("run", vec![crashes]);
         complete_origin(&mut document, &Evidence { receipts, ..Evidence::of(facts) });
         assert!(document.checks[0].warnings.concat().starts_with("before that, n2 was killed"));

@@ -23,6 +23,8 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     if !facts.observations.is_empty() && facts.phase(Phase::Settle).is_none() {
         return Vec::new();
     }
+
+    // Find out why each requested class without an effect had none.
     let mut has_idle_class = false;
     let mut has_failed_command = false;
     let mut has_rare_class = false;
@@ -40,10 +42,12 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
             has_rare_class = true;
         }
     }
+
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
     let has_few_faults = (1..ENOUGH_FAULTS).contains(&effective);
     let served_only_after_heal = coverage.ok_during_faults == 0 && coverage.ok_after_heal > 0;
     let is_short = has_rare_class || (served_only_after_heal && has_few_faults);
+
     let hints = [
         has_failed_command.then_some(COMMAND),
         has_idle_class.then_some(NO_PEERS),

@@ -38,6 +38,7 @@ impl Run {
         }
         events.sort_by_key(|event| event.time);
         events.iter_mut().zip(0..).for_each(|(event, index)| event.index = index);
+
         let phases = [(2, Phase::Work), (10, Phase::Heal), (10, Phase::Settle), (70, Phase::Stop)];
         let partition = Injection {
             id: 1,
@@ -47,6 +48,7 @@ impl Run {
             end: Some(Nanos(9 * SECOND)),
             ..Injection::default()
         };
+
         Self {
             history: History::from_events(Header::new("kv"), events, Order::Time).unwrap(),
             injections: vec![partition],
@@ -90,16 +92,21 @@ fn seen(at: u64, what: Observed) -> Observation {
 #[test]
 fn a_node_that_redirects_serves_and_one_that_is_stuck_does_not() {
     use Verdict::{Invalid, Unknown, Valid};
+    // Each row has n2's write and read, and the verdicts of `recovery` and `power`.
     for (write, read, expected) in [
+        // A redirect, or an error that names another leader, is a service.
         ("n1 ok", "n1 ok", (Valid, Valid)),
         ("n2 fail NotWritablePrimary", "n2 ok", (Valid, Valid)),
         ("n2 fail MOVED", "n1 fail busy", (Valid, Valid)),
+        // n2 refuses everything, or never answers a write.
         ("n2 fail starting", "n2 fail starting", (Invalid, Valid)),
         ("n2 info timeout", "n2 ok", (Invalid, Unknown)),
+        // The client was not ready, so n2 was never asked.
         ("n2 fail client-not-ready", "n2 ok", (Unknown, Unknown)),
     ] {
         let run = Run::with_n1(&[&format!("10 write n2 {write}"), &format!("11 read n2 {read}")]);
         assert_eq!((recovery(&run.facts()).verdict, run.power().verdict), expected, "{write}");
+        // Only a client program may be redirected, so with built-in clients n2 has not served.
         let built_in = Facts { own_clients: true, ..run.facts() };
         assert_ne!(recovery(&built_in).verdict, Valid, "{write}");
     }
@@ -117,6 +124,7 @@ fn redirects_are_no_recovery_if_no_node_serves() {
 
 #[test]
 fn the_start_of_a_client_is_not_the_nodes_delay() {
+    // Only an attempt that fails after the limit of 30 s, which begins at 10 s, proves that n2 was late.
     for (failed, expected) in [(38, Verdict::Unknown), (41, Verdict::Invalid)] {
         let failed = format!("{failed} write n2 n2 info timeout");
         let n2 = ["10 write n2 n2 info timeout", &failed, "44 write n2 n2 ok", "45 read n2 n2 ok"];
@@ -129,13 +137,17 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
     use Verdict::{Invalid, Unknown};
     // n2 is first asked to write at 10 s. The machine is starved from 12 s on.
     for (last_write, until, stall_p99_ms, steal, expected) in [
+        // Short stalls take too little from 50 s without service.
         ("60 write n2 n2 info timeout", 14, 19.0, 0.3, Invalid),
         ("60 write n2 n2 info timeout", 60, 19.0, 0.25, Invalid),
+        // Long stalls throughout may explain all of it.
         ("60 write n2 n2 info timeout", 60, 400.0, 0.0, Unknown),
         ("60 write n2 n2 info timeout", 60, 60.0, 0.0, Unknown),
+        // Near the limit, it depends on how much time the stalls took.
         ("40 write n2 n2 info timeout", 16, 60.0, 0.0, Invalid),
         ("40 write n2 n2 info timeout", 14, 19.0, 0.3, Invalid),
         ("40 write n2 n2 info timeout", 20, 400.0, 0.0, Unknown),
+        // The same stalls excuse a success that is 1 s late, but not one that is 5 s late.
         ("41 write n2 n2 ok", 14, 400.0, 0.0, Unknown),
         ("45 write n2 n2 ok", 14, 400.0, 0.0, Invalid),
     ] {
@@ -143,6 +155,7 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
         let before = format!("{} write n2 n2 info timeout", second - 1);
         let n2 = ["10 write n2 n2 info timeout", "11 read n2 n2 ok", &before, last_write];
         let mut run = Run::with_n1(&n2);
+
         let sample = |starved| Observed::Harness {
             stall_p99_ms,
             stall_max_ms: stall_p99_ms,
@@ -157,20 +170,27 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
 
 #[test]
 fn only_successes_of_the_work_count_and_its_errors_are_shown() {
+    // The work lasts from 2 s to 10 s, so these successes do not count.
     let outside = ["0 write n1 n1 ok", "1 read n1 n1 ok", "10 write n1 n1 ok", "11 read n1 n1 ok"];
     let judge = |work: &[&str]| Run::new(&[&outside, work].concat()).power();
+
     let check = judge(&["3 read n1 n1 fail a", "4 write n1 n1 info b", "5 read n1 n1 fail b"]);
     assert_eq!(check.message, "no operation succeeded while clients worked");
     let errors = "3 of 3 operations of the work ended with an error, most often `b` (2), `a` (1)";
     assert_eq!((check.verdict, &check.warnings[..]), (Verdict::Unknown, &[errors.to_owned()][..]));
     assert_eq!(check.facts["errors"][0], json!({"error": "b", "count": 2}));
+
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 fail a"]);
     assert_eq!(check.message, "no write succeeded while clients worked");
     assert!(check.hints[0].contains("`--time`"), "one attempt says little");
+
     let check = judge(&[&["3 read n1 n1 ok"][..], &["4 write n1 n1 fail a"; 40]].concat());
+    // After 40 failed writes, a longer run would not help.
     assert!(!check.hints[0].contains("`--time`"), "{check:?}");
+
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 ok", "5 write n1 n1 fail a"]);
     assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 0));
+
     let few = [&["3 read n1 n1 ok", "4 write n1 n1 ok"][..], &["5 write n1 n1 fail a"; 7]].concat();
     assert_eq!((judge(&few).verdict, judge(&few).warnings.len()), (Verdict::Valid, 1));
 }

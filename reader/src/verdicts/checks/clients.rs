@@ -25,10 +25,12 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
         });
         first.get_or_insert(complaint);
     }
+
     let Some(first) = first else {
         let message = "every client gave one answer per request";
         return Check::of(CheckName::Clients, Verdict::Valid, message);
     };
+
     let more = match findings.len() {
         1 => String::new(),
         count => format!(" (and {} more)", count - 1),
@@ -81,19 +83,25 @@ mod tests {
                 ..Facts::of(&history)
             })
         };
+
         assert_eq!(check(&[]).verdict, Verdict::Valid);
         let single = check(&[(None, "it wrote `x`")]);
         assert_eq!(single.verdict, Verdict::Unknown);
         assert_eq!(single.message, "a client: it wrote `x`");
+
         let two = check(&[(Some(NodeId(2)), "it ended"), (None, "x")]);
         assert_eq!(two.message, "a client of n2: it ended (and 1 more)");
         assert_eq!(two.facts["findings"].as_array().unwrap().len(), 2);
+
+        // A long message is shortened within its quotation, and the facts keep the whole text.
         let long = format!("it wrote `{}`, which is not JSON; it was asked `x`", "a".repeat(150));
         let cut = check(&[(Some(NodeId(2)), &long), (None, "x")]);
         let a = "a".repeat(19);
         let told = format!("a client of n2: it wrote `{a}…`, which is not JSON (and 1 more)");
         assert_eq!(cut.message, told);
         assert_eq!(cut.facts["findings"][0], format!("a client of n2: {long}"));
+
+        // Without a quotation, the end is cut.
         let endless = check(&[(None, &"b".repeat(500)), (None, "x")]).message;
         assert!(endless.chars().count() == MESSAGE_LIMIT && endless.ends_with("b… (and 1 more)"));
     }

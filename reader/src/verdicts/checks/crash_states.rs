@@ -68,6 +68,7 @@ impl FailedTrial<'_> {
                 let is_named =
                     |signal: &i32| what.contains(&format!("({})", ExitStatus::Signal(*signal)));
                 let signal = (1..32).find(is_named);
+                // A shell reports the signal that ended its child as the exit code 128 + signal.
                 let is_of_shell = |signal: &i32| {
                     let status = ExitStatus::Code(128 + signal);
                     status.is_crash_signal() && what.contains(&format!("({status})"))
@@ -77,6 +78,7 @@ impl FailedTrial<'_> {
                 crash.with_former_id(details, signal)
             }
         };
+
         DistinctFailure {
             headline: format!("on the files in {}/, {what}", self.folder),
             time: Some(self.state.time),
@@ -147,9 +149,11 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         given_up,
         first_start,
     } = TrialTally::new(records);
+
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
+
     if started == 0 && failed.is_empty() && unconfirmed.is_none() {
         let why = given_up.unwrap_or("the run ended before any had a result");
         let mut warnings = vec![format!(
@@ -158,6 +162,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         warnings.extend(doubts);
         return Err(warnings);
     }
+
     let data = match read {
         0 => "their data was not judged".to_owned(),
         _ => format!("the data of {read} was read and is right"),
@@ -170,6 +175,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .with(fact::STARTED, started)
         .with(fact::READ, read)
         .with(fact::UNDECIDED, unknown.len() as u64);
+
     // Wrong answers are the gravest, but come last if the model that judged them is not available here.
     failed.sort_by_key(|trial| {
         (trial.failure.kind == StateFailureKind::WrongAnswer) != has_own_model
@@ -183,6 +189,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     } else {
         check.warnings.extend(doubts);
     }
+
     check.warnings.extend(first_start);
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
     Ok(check)
@@ -253,6 +260,7 @@ fn violation(
         "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
         time.as_seconds(),
     )];
+
     let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
     if is_wrong_answer {
         reasons.extend_from_slice(&failure.details);
@@ -260,6 +268,7 @@ fn violation(
         let log = Vec::from_iter(failure.details.iter().map(String::as_str));
         reasons.extend(excerpt(&log, QUOTED_LINES).iter().map(|line| format!("Its log: {line}")));
     }
+
     reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
     let check_hint = if is_wrong_answer {
         format!(" {folder}/trial.jsonl is the history of that server.")
@@ -269,6 +278,7 @@ fn violation(
     reasons.push(format!(
         "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{check_hint}"
     ));
+
     let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
     let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);
     let explanation =
@@ -306,9 +316,12 @@ mod tests {
             check.is(CheckName::Coverage) && check.warnings[1].ends_with("no peers"),
             "{check:?}"
         );
+
         let check = last_check(vec![unknown(), TrialResult::Started], true);
         assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
         assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
+
+        // A failure that could not be confirmed prevents a pass, whatever the other states showed.
         for other in [TrialResult::Valid, unknown()] {
             let results = vec![other, TrialResult::Unconfirmed(String::new())];
             assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
@@ -329,6 +342,7 @@ mod tests {
         ];
         let check = judge(&records, true).unwrap();
         assert_eq!(check.verdict, Verdict::Valid);
+        // States of the first start count neither as started nor as undecided.
         assert!(check.facts["started"] == 1 && check.facts["undecided"] == 0, "{check:?}");
         let warning = "on the files of a crash in its first start (before the creation of `id`), n1 crashed: no id; \
                        this is a bug only if the server should start unattended after such a crash";
@@ -358,6 +372,7 @@ mod tests {
             explain(&mut check, "", &state, &StateFailure { kind, what, details });
             explanation::Origin::lines(&[check])[0].1.contains("a plain kill")
         };
+
         assert!(suspects_kill("before sync a", CrashState::WHOLE));
         assert!(!suspects_kill("before sync a", 0));
         assert!(!suspects_kill("during write a", CrashState::WHOLE));

@@ -63,9 +63,11 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         by_fault,
         restarts,
     } = Exits::new(facts);
+
     let headlines = Vec::from_iter(failures.iter().map(|failure| failure.headline.clone()));
     doubtful.extend(left_down(facts));
     doubtful.extend((1..=facts.nodes).filter_map(|node| unfinished_loop(facts, NodeId(node))));
+
     let was_any_ready =
         facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
     let (verdict, message) = if let Some(message) = first_of(&headlines) {
@@ -77,6 +79,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     } else {
         (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
     };
+
     let mut check = Check {
         hints: Vec::from_iter(stop_hint(facts).or_else(|| restart_hint(facts))),
         warnings: Vec::from_iter(first_of(&permitted_errors)),
@@ -87,6 +90,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .with(fact::UNEXPLAINED, unexplained);
+
     if is_first_from_sanitizer {
         check.set(fact::SANITIZER, true);
     }
@@ -126,6 +130,7 @@ impl Exits {
             if let Some(crash) = observation.crash() {
                 exits.add_crash(crash, facts);
             }
+
             let Observed::Exit { node, status, cause, asks_restart, log } = &observation.what
             else {
                 continue;
@@ -172,9 +177,11 @@ impl Exits {
                 self.first_crashed = Some(crash.node);
                 self.is_first_from_sanitizer = !is_late && is_sanitizer_report(crash.log);
             }
+            // The fact `unexplained` keeps the wording of earlier releases.
             let lines = released::crash::excerpt(&released::crash::shortened(crash.log));
             let last_line = lines.last().map(|line| (*line).to_owned());
             self.unexplained.push(describe(crash, released::crash::message(&lines).or(last_line)));
+
             let code = match crash.kind {
                 CrashKind::Exit(RecordedStatus::Code(code)) if crash.signal().is_none() => {
                     Some(*code)
@@ -366,6 +373,7 @@ fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool
             && fault.began <= time
             && fault.end.is_none_or(|end| time <= end)
     };
+
     let is_being_removed = facts
         .injections
         .iter()

@@ -19,6 +19,7 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
         let message = "no violations can be planted in the workload `api`; leave out `--prove`";
         return Check::of(CheckName::Planted, Verdict::Unknown, message);
     }
+
     let counts = workloads::plant_violations(workload, history, options);
     let unknown_outcomes = history
         .operations
@@ -26,6 +27,7 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
         .filter(|operation| matches!(operation.outcome, Outcome::Info { .. }))
         .count();
     let workload_advice = workload.properties().advice_if_weak;
+
     // The advice is shown if too few violations are caught, or if time runs out.
     let advice = if (options.stop)() {
         "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned()
@@ -53,6 +55,7 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         message += &format!(" · {kind} {caught}/{planted}");
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
     }
+
     let mut check = Check::of(CheckName::Planted, Verdict::Unknown, message);
     let has_too_few = planted < LEAST_PLANTED;
     let is_rate_below = |percent: u64| caught * 100 < planted * percent;
@@ -71,6 +74,7 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
             check.warnings.push(advice);
         }
     }
+
     check.fact("planted", planted).fact("caught", caught).fact("kinds", kinds)
 }
 
@@ -81,9 +85,11 @@ mod tests {
     #[test]
     fn few_places_or_few_catches_are_no_pass() {
         for (planted, caught, expected) in [
+            // The verdict, the warnings and the hints: 90 % is good, 50 % is just enough, and 49 % is not.
             (100, 90, (Verdict::Valid, 0, 0)),
             (100, 50, (Verdict::Valid, 1, 0)),
             (100, 49, (Verdict::Unknown, 0, 1)),
+            // One place too few.
             (19, 19, (Verdict::Unknown, 0, 1)),
         ] {
             let counts = [PlantedCounts { kind: "stale read", planted, caught }];

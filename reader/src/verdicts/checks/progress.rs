@@ -34,11 +34,13 @@ pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) 
     if has_workload {
         untested.extend(power::shortfall(facts));
     }
+
     let is_refuted = false;
     let conditions =
         coverage::Conditions::new(facts, receipts, Some(plan), evidence.properties(), is_refuted);
     untested.extend(coverage::shortfalls(facts, has_workload.then_some(&conditions)));
     untested.extend(unplayed(facts, plan, receipts));
+
     if let Some(check) = promise_checks.into_iter().find(promises::has_unseen_case) {
         let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };
         untested.push(Shortfall { remedy, text: check.message });
@@ -47,6 +49,7 @@ pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) 
         let text = "the cluster was not seen to recover".to_owned();
         untested.push(Shortfall { remedy: Remedy::Patience, text });
     }
+
     untested.extend(recovery::failover::shortfall(evidence, plan));
     untested.extend(coverage::classes::awaited(plan, &conditions));
     untested

@@ -44,6 +44,7 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
         }
         None => (Verdict::Valid, "every line that was read was a message".to_owned()),
     };
+
     let message = format!("{message}{}", details(&lost, is_complete));
     let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
     let check = check.fact("lines", quoted_lines).fact("unread", unread);
@@ -67,6 +68,7 @@ fn node_output(facts: &Facts<'_>) -> NodeOutput {
     let mut quoted_lines = Vec::new();
     let mut fully_read: BTreeSet<NodeId> = BTreeSet::new();
     let mut lost = LostOutput::default();
+
     for observation in facts.observations {
         let Observed::Protocol { node, broken: broken_by_node, lines, unread } = &observation.what
         else {
@@ -82,6 +84,7 @@ fn node_output(facts: &Facts<'_>) -> NodeOutput {
         lost.too_long += unread.too_long;
         lost.dropped += unread.dropped;
     }
+
     let nodes = (1..=facts.nodes).map(NodeId);
     let unread: Vec<String> =
         nodes.filter(|node| !fully_read.contains(node)).map(|node| node.to_string()).collect();
@@ -136,6 +139,7 @@ mod tests {
                     unread: *unread,
                 },
             })
+            // Each report also makes the round trip through its file format.
             .map(|written| {
                 let line = serde_json::to_string(&written).unwrap();
                 let read: Observation = serde_json::from_str(&line).unwrap();
@@ -143,6 +147,7 @@ mod tests {
                 read
             })
             .collect();
+
         let facts = Facts {
             nodes: 2,
             own_clients: true,

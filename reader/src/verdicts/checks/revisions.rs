@@ -27,6 +27,7 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         .take(MAX_REPORTED)
         .map(|(earlier, later)| describe_contradiction(earlier, later))
         .collect();
+
     let highest = revisions.iter().map(|answer| answer.revision).max().unwrap_or_default();
     let count = revisions.len();
     let (verdict, message) = match contradictions.first() {
@@ -41,6 +42,7 @@ pub fn revisions(revisions: &[Revision]) -> Check {
             ),
         ),
     };
+
     let mut check = Check::of(CheckName::Revisions, verdict, message);
     if let Some((earlier, later)) = found.first() {
         check = check.at_nodes(&[later.node, earlier.node]);
@@ -214,6 +216,7 @@ mod tests {
 
     #[test]
     fn answers_that_may_have_met_say_nothing_about_each_other() {
+        // The write ends at 10, and equal times are concurrent.
         for begin in [0, 9, 10] {
             assert_eq!(verdict(&[write(0, 10, 7), read(begin, 30, 6)]), Verdict::Valid, "{begin}");
         }

@@ -122,6 +122,7 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let mut has_faults = false;
     let mut while_prepared = 0_u64;
     let mut while_in_transit = 0_u64;
+
     for ShardRecord { time, what } in records {
         if let Some((contradiction, text)) = comparison.compare(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
@@ -131,6 +132,7 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
             check.set_failures([contradiction.failure(&check)]);
             return check;
         }
+
         match what {
             ShardEvent::End { unfinished, .. } => {
                 has_ended = true;
@@ -144,11 +146,13 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
             _ => {}
         }
     }
+
     let groups = groups(records);
     let handovers = groups.values().filter(|group| group.handover.is_some()).count() as u64;
     let later_terms = groups.values().map(|group| group.leaders.len().saturating_sub(1) as u64);
     let elections = later_terms.sum();
     let agreements = comparison.agreements;
+
     let mut check = if !has_ended {
         check(Verdict::Unknown, "the run ended before the shards were compared".to_owned())
     } else if let Some(what) = unfinished_at_end {
@@ -168,6 +172,7 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     if has_faults && while_prepared == 0 {
         check.warnings.push(NOT_PREPARED.to_owned());
     }
+
     check
         .fact("groups", groups.len())
         .fact("handovers", handovers)

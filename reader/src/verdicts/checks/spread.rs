@@ -22,6 +22,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if history.operations.is_empty() {
         return None;
     }
+
     let per_operation = messages as f64 / history.operations.len() as f64;
     let text = format!("{per_operation:.2} between nodes per operation");
     let mut check = Check::of(CheckName::Messages, Verdict::Valid, text)
@@ -30,6 +31,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if !SPREADING.contains(&history.header.workload.as_str()) {
         return Some(check);
     }
+
     let (latencies, unstable) = stable_latencies(&history.operations);
     if let Some(&max) = latencies.last() {
         let percentile = |percent: usize| latencies[latencies.len() * percent / 100];
@@ -45,6 +47,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
         let figures = json!({"median": millis(median), "p99": millis(p99), "max": millis(max)});
         check = check.fact("stable_latency_ms", figures);
     }
+
     if unstable > 0 {
         let were = if unstable == 1 { "value was" } else { "values were" };
         check.message += &format!(" · {unstable} {were} not seen on every node");
@@ -139,6 +142,7 @@ mod tests {
             ("read", json!([1, 3])),
             ("read", json!([1, 2])),
         ];
+
         let mut text = json!({"history": 1, "workload": "broadcast", "initial": null}).to_string();
         for (at, (f, value)) in steps.into_iter().enumerate() {
             for (index, kind) in [(2 * at, "invoke"), (2 * at + 1, "ok")] {
@@ -147,7 +151,9 @@ mod tests {
             }
         }
         let history = history::read_jsonl((text + "\n").as_bytes()).unwrap();
+
         // 2 is acknowledged at 30, and the read that is invoked at 80 lacks it.
+        // No read lacks 1, and the last read lacks 3, which is therefore unstable.
         assert_eq!(stable_latencies(&history.operations), (vec![0, 50], 1));
         assert_eq!(stable_latencies(&history.operations[..3]), (vec![], 3), "nothing was read");
         let mut operations = history.operations;

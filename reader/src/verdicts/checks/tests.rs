@@ -132,10 +132,13 @@ fn only_an_unexplained_exit_is_a_crash() {
         let check = judge(&[ready.clone(), seen(3, exit(cause.clone()))]);
         assert_eq!(check.verdict, expected, "{cause:?}");
     }
+
+    // A starved machine excuses a slow start only if it was starved at about that time.
     for (at, expected) in [(10, Verdict::Unknown), (2, Verdict::Invalid)] {
         let check = judge(&[ready.clone(), seen(12, exit(ExitCause::NotReady)), starved(at)]);
         assert_eq!(check.verdict, expected, "starved at {at} s");
     }
+
     let check = judge(&[ready, seen(3, exit(ExitCause::Unexplained))]);
     let said = "n2 ended by itself at 3.0 s (exit code 101): panicked at raft.rs";
     assert_eq!(check.message, said);
@@ -147,13 +150,16 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         |error| format!("Traceback (most recent call last):\n  File \"disk.py\", line 1\n{error}");
     let go = |error| format!("panic: {error}\ngoroutine 1 [running]:\nmain.main()");
     for (class, at, log, expected) in [
+        // The fault lasts from 4 s to 10 s. An exit without an uncaught error is what `drain` permits.
         ("drain", 6, "asked to stop".to_owned(), Verdict::Valid),
         ("drain", 6, python("KeyError: 3"), Verdict::Unknown),
+        // A disk error explains only a later error about storage, and Go's package `sync` is not storage.
         ("disk-error", 6, python("OSError: [Errno 5] Input/output error"), Verdict::Valid),
         ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
         ("disk-error", 6, go("sync: negative counter"), Verdict::Unknown),
         ("disk-error", 2, go("input/output error"), Verdict::Unknown),
         ("membership", 6, go("failed to find the member"), Verdict::Unknown),
+        // Damage explains any error while the fault lasts, and afterwards only errors about storage.
         ("bit-flip", 6, go("index out of range"), Verdict::Valid),
         ("bit-flip", 20, go("index out of range"), Verdict::Unknown),
         ("bit-flip", 20, go("wrong checksum"), Verdict::Valid),
@@ -207,6 +213,7 @@ fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
 fn watches_alone_are_no_recovery() {
     let faults = [kill(5, Some(10), None)];
     let end = [seen(60, Observed::Note { text: "end".to_owned() })];
+    // The watches succeed in both cases, so the write decides.
     for (write, expected) in [(Kind::Ok, Verdict::Valid), (Kind::Info, Verdict::Invalid)] {
         let mut history = history(&[
             ("watch", 1, 11, 12, Kind::Ok),
@@ -280,10 +287,13 @@ fn what_nobody_asked_for_is_not_late() {
     let judge = |operations: &[_]| {
         recovery(&facts(&history(operations), &faults, std::slice::from_ref(&late), &[]))
     };
+
     let mut seldom = SERVED.to_vec();
+    // The write through n2 is first tried at 55 s, and takes 2 s.
     (seldom[5].2, seldom[5].3) = (55, 57);
     let check = judge(&seldom);
     assert_eq!((check.verdict, check.facts["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
+
     let check = judge(&SERVED[..5]);
     assert_eq!(check.verdict, Verdict::Unknown);
     assert_eq!(check.message, "no write through n2 was tried after the last heal");
@@ -360,6 +370,7 @@ fn a_run_that_was_cut_short_is_not_covered() {
     let reads = (11, Phase::FinalReads);
     let stop = (20, Phase::Stop);
     assert_eq!(judge(&[work, reads, stop]).0, Verdict::Valid);
+
     for (phases, said) in [
         (&[work][..], "the run ended before its final reads"),
         (&[work, stop], "the run ended before its final reads"),
@@ -368,6 +379,7 @@ fn a_run_that_was_cut_short_is_not_covered() {
     ] {
         assert_eq!(judge(phases), (Verdict::Unknown, said.to_owned()));
     }
+
     let mut unread = history(&[&SERVED[..], &[("read", 1, 15, 16, Kind::Info)]].concat());
     let phases = [work, reads, stop].map(|(at, phase)| seen(at, Observed::Phase { phase }));
     assert_eq!(coverage(&facts(&unread, &[], &phases, &[])).0.verdict, Verdict::Valid);
@@ -412,6 +424,7 @@ fn changes_of_leader_are_counted_once() {
         seen(12, leads(1, 4)),
         seen(13, Observed::Phase { phase: Phase::Stop }),
     ];
+
     let (check, coverage) = coverage(&facts(&served, &[], &observations, &[]));
     assert_eq!(check.verdict, Verdict::Valid);
     assert_eq!(coverage.leader_changes, 2);
@@ -461,6 +474,7 @@ fn a_system_without_compare_and_set_is_not_weak() {
 fn an_answer_without_a_meaning_never_passes() {
     for (code, own_clients, expected) in [
         ("timeout", true, Verdict::Valid),
+        // `protocol` means that the answer did not match its request.
         ("protocol", true, Verdict::Unknown),
         ("protocol: a text", false, Verdict::Unknown),
     ] {
@@ -478,9 +492,12 @@ fn rounds_that_stop_early_are_no_pass() {
         .map(|(at, phase)| seen(at, Observed::Phase { phase }));
     let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
     for (healed, planned, recovery_limit, expected) in [
+        // The work ends at 30 s. A last heal just before that is normal, and one at 3 s is not.
         (28, 30, 10, Verdict::Valid),
         (3, 30, 10, Verdict::Unknown),
+        // The work ended before the planned time, after a long wait.
         (20, 31, 20, Verdict::Unknown),
+        // A wait of 2 s is a stall only if it reaches the recovery limit.
         (28, 31, 10, Verdict::Valid),
         (28, 31, 2, Verdict::Unknown),
     ] {
@@ -513,11 +530,16 @@ fn a_node_must_answer_but_may_refuse() {
         let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0);
         (check.verdict != Verdict::Valid).then_some(check.message)
     };
+
     let judge = |kinds, why| judge_with(kinds, why, true);
     let mute = Some("n2 never answered a client".to_owned());
+
+    // These errors may come from the client's library, so they show no answer of the node.
     for of_driver in ["OperationalError", "Unavailable", "EOF", "leader election timed out"] {
         assert_eq!(judge_with([Kind::Fail; 3], of_driver, false), mute, "{of_driver}");
     }
+
+    // A refusal is an answer.
     for refusal in ["rejected", "NotWritablePrimary", "no-quorum"] {
         assert_eq!(judge_with([Kind::Fail; 3], refusal, false), None, "{refusal}");
     }

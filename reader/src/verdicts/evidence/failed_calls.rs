@@ -100,12 +100,14 @@ mod tests {
     #[test]
     fn all_failures_are_counted_and_only_unplanned_ones_warn() {
         let mut calls = FailedCalls::default();
+        // In gRPC, 2 is UNKNOWN, and 14 is UNAVAILABLE, which a node returns on purpose.
         for (node, status) in [(3, 2), (1, 14), (1, 2)] {
             let method = "/raft.Raft/AppendEntries".to_owned();
             let text = format!("no%20key%20{node}");
             let event = CallEvent::Failure { node: NodeId(node), method, status, text };
             calls.push(&CallRecord { time: Nanos(0), event });
         }
+
         let check = calls.add_to(Check::new("crashes", Verdict::Valid, ""));
         let warning = "2 calls of AppendEntries by peers failed in n1, n3 with UNKNOWN: no key 3";
         assert_eq!(check.warnings, [warning]);

@@ -96,6 +96,7 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         Some(SmallForm::OrderlyStop) => receipt.injected,
         _ => receipt.in_effect.unwrap_or(receipt.injected),
     };
+
     Injection {
         id: receipt.id,
         fault: receipt.fault.clone(),
@@ -174,6 +175,7 @@ impl Injection {
         if let Some(form) = self.form {
             return label(&form.caption(&nodes), CAPTION_LIMIT);
         }
+
         let sides = Vec::from_iter(self.sides().iter().map(|side| names(side)));
         let is_split = *shape != Some(PartitionShape::Bridge);
         let text = match (fault.as_str(), &sides[..]) {
@@ -304,8 +306,10 @@ mod tests {
     fn the_sentence_of_a_receipt_counts_only_if_it_has_no_cause() {
         let stuck = "could not be healed: the members did not change in 14 s: no node leads";
         for (evidence, reason, cause) in [
+            // Older receipts have only the sentence.
             (json!(null), stuck, Cause::MembersUnchanged),
             (json!({}), "nothing tried to cross a held link", Cause::NoTraffic),
+            // A recorded cause wins, even one that this version does not know.
             (json!({"cause": "other"}), stuck, Cause::Other),
             (json!({"cause": "of-a-later-version"}), stuck, Cause::Other),
             (json!({"cause": "no-traffic"}), stuck, Cause::NoTraffic),

@@ -33,18 +33,21 @@ impl Facts<'_> {
         let mut latest_term = 0;
         let mut claimants = BTreeSet::new();
         let mut changes = Vec::new();
+
         for observation in self.observations {
             let Some((node, role, term)) = observation.status() else { continue };
             if role != Role::Leader {
                 claimants.remove(&node);
                 continue;
             }
+
             let is_new_claim = claimants.insert(node);
             // In a system without terms, the term is always 0.
             let is_newer = term > latest_term || (latest_term == 0 && is_new_claim);
             if !is_newer {
                 continue;
             }
+
             let replaces_other_node = latest_leader.is_some_and(|leader| leader != node);
             if replaces_other_node && observation.time >= work_start {
                 changes.push((observation.time, node, term));

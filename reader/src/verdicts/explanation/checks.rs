@@ -26,12 +26,14 @@ impl ShownChecks {
                 shown.rows.push(row(check));
                 continue;
             }
+
             skipped_names.push(check.title());
             // The warnings of `power` only explain its verdict.
             if !check.is(CheckName::Power) {
                 shown.warnings.extend(check.other_warnings().cloned());
             }
         }
+
         if let Some(cause) = cause
             && !skipped_names.is_empty()
         {
@@ -156,6 +158,7 @@ mod tests {
         {
             assert_eq!(
                 (shown.rows.len(), shown.all_warnings().count(), &shown.skipped),
+                // All four checks keep their rows, both warnings remain, and nothing is skipped.
                 (4, 2, &None)
             );
         }

@@ -29,6 +29,7 @@ pub(super) fn describe(
     if observations.is_empty() {
         sentences.extend(faults(violation, injections));
     }
+
     let mut roles = Vec::new();
     let skipped = violation.operations.len().saturating_sub(ROLES_LIMIT);
     for row in &violation.operations[skipped..] {
@@ -40,6 +41,7 @@ pub(super) fn describe(
             sentences.push(sentence);
         }
     }
+
     let names_deposed_leader = roles.iter().any(|role| role.is_deposed);
     sentences.extend(election(violation, observations, names_deposed_leader));
     (roles, sentences)
@@ -148,6 +150,7 @@ pub(super) fn role_at(
 ) -> Option<(String, Option<String>)> {
     let (before, after) =
         observations.split_at(observations.partition_point(|observation| observation.time <= time));
+
     // Polls count only within one life of the node's process.
     let mut earlier = before.iter().rev().take_while(|observation| !is_exit_of(node, observation));
     let last_status = earlier.clone().find_map(|observation| status_of(node, observation))?;
@@ -155,6 +158,7 @@ pub(super) fn role_at(
     if role == Role::Running {
         return None;
     }
+
     if role == Role::Leader
         && let Some((other_term, leader)) = newer_leader(node, term, before)
     {
@@ -163,6 +167,7 @@ pub(super) fn role_at(
         );
         return Some((format!("deposed {}", status_text(last_status)), Some(sentence)));
     }
+
     let next_status = status_soon_after(node, time, after);
     // A node that has fallen silent keeps its role only if the next poll confirms it.
     let silence = Observed::Silent { node };
@@ -172,6 +177,7 @@ pub(super) fn role_at(
     if last_poll.what == silence && next_status != Some(last_status) {
         return None;
     }
+
     let text = match next_status {
         Some(next_status) if next_status != last_status => {
             format!("{}, then {}", status_text(last_status), status_text(next_status))

@@ -139,6 +139,7 @@ impl Injection {
             }
             _ => format!("starting {} before {event}", ago(self.start)),
         };
+
         let Course::PausedUntil(resumed) = self.course else {
             return format!("{}, {}", subject.unwrap_or_else(|| self.summary()), period(self.end));
         };
@@ -169,6 +170,7 @@ impl Injection {
         if !self.nodes.contains(&strike.node) || awaits_second_exit {
             return None;
         }
+
         let what = match self.fault.as_str() {
             "power-loss" => "lost power".to_owned(),
             // A kill in a small form is an orderly stop.

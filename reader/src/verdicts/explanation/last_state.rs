@@ -38,6 +38,8 @@ impl<'a> LastState<'a> {
         let seen = observed(culprit)?;
         let source = last_source(culprit, past);
         let replacement = replacement(culprit, past).filter(|cas| is_usable(cas));
+
+        // Only answered operations between the origin of the seen value and the culprit can have replaced it.
         let follows_source =
             |operation: &Operation| source.is_none_or(|source| precedes(source, operation));
         let follows_replacement = |operation: &Operation| {
@@ -49,13 +51,16 @@ impl<'a> LastState<'a> {
                 && (follows_source(operation) || follows_replacement(operation))
         };
         let between = Vec::from_iter(past.iter().rev().copied().filter(is_between));
+
         let changes = between.iter().copied().filter(|operation| written(operation).is_some());
         let mut changes = changes.take(CANDIDATES).filter(|change| is_usable(change));
         let latest = changes.next()?;
+
         let reads = between.iter().copied().filter(|operation| {
             operation.f == "read" && precedes(latest, operation) && answer(operation) != Some(seen)
         });
         let read = reads.take(CANDIDATES).find(|read| is_usable(read));
+
         // Of concurrent changes, the read tells which one came last.
         let change = match read.and_then(answer) {
             Some(value) if written(latest) != Some(value) => {
@@ -146,10 +151,12 @@ pub(crate) fn last_state_operations<'a>(
     if violation.order_reason() != Some(Reason::ContradictedChange) {
         return None;
     }
+
     let all = &history.operations;
     let index = culprit(violation, Culprit::Last, recording)?;
     let culprit = &all[all.binary_search_by_key(&index, |operation| operation.index).ok()?];
     let past = past_of(culprit, all);
+
     let is_right = |operation: &&Operation| {
         let index_of = |answer: &WrongAnswer<'_>| answer.operation.index;
         let says_nothing =
@@ -158,6 +165,7 @@ pub(crate) fn last_state_operations<'a>(
     };
     let is_usable =
         |operation| with_inputs(operation, &past).is_some_and(|all| all.iter().all(is_right));
+
     let state = LastState::before(culprit, &past, is_usable)?;
     Some(
         state

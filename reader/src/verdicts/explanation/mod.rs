@@ -120,15 +120,18 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
             check.push(RIVALS, (number, *index));
         }
     }
+
     let shorter = violations_with_shorter_proofs(recording);
     if is_new && !shorter.is_empty() {
         check.set(SHORTER_PROOFS, shorter);
     }
+
     // An existing origin is kept. A stall, for example, has its origin before the report explains it.
     if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);
         let mut origin = Origin::new(first, keys, recording.observations);
+
         let suspects =
             Vec::from_iter(first.explanation.iter().flat_map(|told| suspects(check, 0, told)));
         let rows = first.operations.iter().filter(|row| suspects.contains(&row.operation));
@@ -136,6 +139,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
         if suspects.len() > 1 && !nodes.is_empty() {
             origin.node = format!("The marked answers came from {}.", effects::listed(nodes));
         }
+
         let answer = WrongAnswer::of(first, recording.answers);
         origin.is_loss = check.has(fact::LOST_WRITES)
             || answer
@@ -237,6 +241,7 @@ fn explanation(
     if let Some(explanation) = &violation.explanation {
         return (explanation.clone(), Diagnosis::default());
     }
+
     let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
     let summary = recording.summaries.get(number).copied().flatten();
     let culprit = match summary {
@@ -248,6 +253,7 @@ fn explanation(
         .or_else(|| recording.diagnoses.get(number)?.clone())
         .or_else(|| diagnose_object(check, number, proof.as_ref()?, &properties, recording))
         .unwrap_or_else(|| general(check, number, proof.as_ref()));
+
     // A violation with a summary has no opening sentences of advice.
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
@@ -255,6 +261,7 @@ fn explanation(
     // A remark takes one answer for the wrong one. Beside rivals, only the evidence of a loss justifies that.
     let answer = answer.filter(|answer| diagnosis.rivals.is_empty() || answer.is_loss());
     reasons.extend(answer.and_then(WrongAnswer::remark));
+
     let (roles, circumstances) =
         circumstances::describe(violation, recording.injections, recording.observations);
     let objection = diagnosis.objection.clone().unwrap_or_else(|| objection(violation, culprit));
@@ -279,12 +286,14 @@ fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> O
     if !violation.cycle.is_empty() {
         return None;
     }
+
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     if !violation.blocked.is_empty() {
         let is_blocked =
             |index: &u64| violation.blocked.iter().any(|blocked| blocked.operation == *index);
         return answered.map(|row| row.operation).find(is_blocked);
     }
+
     let operation_at = |index: u64| {
         let all = recording.operations;
         let position = all.binary_search_by_key(&index, |operation| operation.index).ok()?;
@@ -359,6 +368,7 @@ fn reasons(
         .iter()
         .filter(|sentence| sentence.trim_end_matches('.') != headline)
         .cloned();
+
     if diagnosis.reasons.is_empty() {
         let mut reasons: Vec<String> = sentences.collect();
         if !violation.steps.is_empty() {
@@ -366,6 +376,7 @@ fn reasons(
         }
         return reasons;
     }
+
     // The advice stays, and so does the checker's first sentence if it says which operations are left out.
     let preamble_length = match advice_sentences {
         Some(advice_sentences) => advice_sentences + usize::from(violation.earlier.is_some()),

@@ -112,6 +112,7 @@ impl Origin {
     ) -> Self {
         let mut origin = Self { keys, ..Self::default() };
         let Some(explanation) = &violation.explanation else { return origin };
+
         let rows = &violation.operations;
         let row_of = |index: Option<u64>| rows.iter().find(|row| Some(row.operation) == index);
         let failed = rows.iter().rfind(|row| {
@@ -124,6 +125,7 @@ impl Origin {
         {
             origin.conflict = Some((row.outcome, row.invoked, completed));
         }
+
         if explanation.culprit.is_none() {
             let nodes = BTreeSet::from_iter(rows.iter().filter_map(|row| row.node));
             if !nodes.is_empty() {
@@ -209,6 +211,7 @@ impl Origin {
             self.nodes.extend(check.failed_nodes());
             self.nodes.extend(rows.iter().filter_map(|row| row.node));
         }
+
         // A proof may need answers that came after the wrong one.
         window.seen_wrong = window.seen_wrong.min(to);
         // The proof of a loss marks a final read, which may come long after the first miss.
@@ -218,9 +221,11 @@ impl Origin {
             rows.iter().any(|row| Some(row.operation) == culprit && row.invoked > to);
         let event = if is_marked_later { "the loss first showed" } else { "the failure" };
         self.prelude = Prelude::new(&window, event, to, facts, receipts);
+
         if !check.is(CheckName::Crashes) {
             let from = window.seen_right.unwrap_or(window.seen_wrong);
             let recent = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));
+            // An exit matters only if it was recent, unless the damage of this failure lasts.
             let since = if is_lasting(check) { Nanos(0) } else { recent };
             self.exit =
                 own_exits::sentence(facts.observations, since..to, &self.nodes).unwrap_or_default();

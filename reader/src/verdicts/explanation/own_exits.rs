@@ -20,8 +20,11 @@ pub(super) fn sentence(
             exits.push((node, time, status, *asks_restart));
         }
     }
+
+    // Prefer an exit of one of `nodes`, and then the latest.
     let nearest = exits.iter().max_by_key(|(node, time, ..)| (nodes.contains(node), *time));
     let &(node, time, status, asks_restart) = nearest?;
+
     let ago = duration(period.end.0 - time.0);
     let mut text = format!("{node} ended ({status}) {ago} before the failure");
     if asks_restart {

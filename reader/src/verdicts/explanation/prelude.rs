@@ -101,10 +101,12 @@ fn describe_absence(
     if has_load_begun || facts.injections.iter().any(|fault| fault.began <= window.seen_wrong) {
         return "None was seen to have an effect by then.".to_owned();
     }
+
     // A change that was only late at first may have been lost in a later fault.
     if window.symptom == Symptom::Loss && !facts.injections.is_empty() {
         return "None had been injected when the change was first missed.".to_owned();
     }
+
     let when = if window.seen_wrong < to { " when the failure first showed" } else { "" };
     format!("None had been injected{when}. So the failure needs no fault.")
 }

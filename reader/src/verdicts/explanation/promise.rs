@@ -22,12 +22,14 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
     if let Some(sentence) = own.and_then(|workload| workload.properties().promise) {
         return sentence.to_owned();
     }
+
     if check.reason() == Some(Reason::Broken(workloads::Rule::LostWrite)) {
         return "A write that was acknowledged is never lost.".to_owned();
     }
     if let Some(model) = check.weaker_promise() {
         return registers(model);
     }
+
     let sentence = match check.known_name() {
         Some(Isolation) if check.has(fact::LOST_WRITES) => {
             "A commit that was acknowledged is never lost, whatever the isolation level."

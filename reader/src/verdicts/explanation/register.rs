@@ -11,6 +11,7 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
     let Some(seen) = observed(proof.culprit) else {
         return refusal(proof, recording).or_else(|| rivals::diagnose(proof, &["read"]));
     };
+
     let wrong_answer = describe_answer(proof, seen);
     let on_key = proof.others.iter().copied().filter(|other| other.key == proof.culprit.key);
     let writers = on_key.filter(|other| written(other) == Some(seen));
@@ -26,6 +27,8 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
         };
         return Some(Diagnosis::new(format!("{wrong_answer}, {why}")));
     }
+
+    // The value was written, so something must have replaced it. Try the most specific explanation first.
     let past = past_of(proof.culprit, recording.operations);
     let last_state = LastState::before(proof.culprit, &past, |operation| proof.has(operation));
     let is_last = |rival: &u64| last_state.as_ref().is_none_or(|last| last.change.index == *rival);
@@ -35,9 +38,12 @@ pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<D
     {
         return Some(diagnosis);
     }
+
     if let Some(last_state) = last_state {
         return Some(stale(proof, seen, &last_state, recording));
     }
+
+    // No state was confirmed. Name the change that was missed, or the answers that contradict each other.
     let missed = proof.before().find(|other| value_after(other).is_some_and(|new| new != seen));
     let Some(mut diagnosis) = rivals::diagnose(proof, &["read"]) else {
         let headline = headline(proof, missed?, &wrong_answer, recording)?;
@@ -97,6 +103,7 @@ fn stale(
         (explains_read && !precedes(other, change))
             || last_state.operations().any(|needed| needed.index == other.index)
     };
+
     let old = shown(seen);
     let (objection, duty) = match seen {
         Value::Null => ("the key had a value by then".to_owned(), "find a value".to_owned()),
@@ -105,6 +112,7 @@ fn stale(
     let conclusion = format!("the {} must {duty}", proof.culprit.f);
     let wrong_answer = describe_answer(proof, seen);
     let headline = headline(proof, newer_read.unwrap_or(change), &wrong_answer, recording);
+
     // The replacement takes the place of the source in the argument.
     let earlier = replacement.or(source).filter(|earlier| earlier.index != change.index);
     let replaced = replacement
@@ -183,6 +191,7 @@ fn headline(
         (false, Value::Null) => format!("{wrong_answer} after its deletion had been acknowledged"),
         (false, _) => format!("{wrong_answer} after {value} had been acknowledged"),
     };
+
     let is_loss = is_loss(proof, recording);
     let may_be_loss = WrongAnswer::of(proof.violation, recording.answers)
         .is_some_and(|answer| answer.kind == AnswerKind::MissedWrite);

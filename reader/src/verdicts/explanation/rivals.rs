@@ -28,6 +28,7 @@ pub(super) fn diagnosis(
         Some(node) => format!("{} from {node}", text(answer)),
         None => format!("{}'s {}", answer.process, text(answer)),
     };
+
     let key = key_of(culprit, " for ");
     let (headline, objection) = match *rivals {
         [] => return None,
@@ -43,6 +44,7 @@ pub(super) fn diagnosis(
             (headline, "one of the marked answers is wrong")
         }
     };
+
     Some(Diagnosis {
         objection: Some(objection.to_owned()),
         rivals: rivals.iter().map(|rival| rival.index).collect(),

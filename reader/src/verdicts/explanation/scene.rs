@@ -55,6 +55,7 @@ pub fn scene(
     let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
     let failure = failures(document).into_iter().next()?;
+
     // The proof of a loss goes on to the final reads, long after the first sign.
     let is_proved_later =
         check.violations.first().is_some_and(|proof| !proof.operations.is_empty());
@@ -62,6 +63,8 @@ pub fn scene(
         .time
         .filter(|time| is_proved_later && from <= *time)
         .map_or(to, |time| time.min(to));
+
+    // A divergence may have begun at any time since the nodes last agreed.
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
     let agreement = if is_divergence { last_agreement(observations) } else { None };
     let opening = opening(&failure, to, injections);
@@ -75,6 +78,7 @@ pub fn scene(
         from = Nanos(to.0.saturating_sub(DEFAULT_NANOS));
     }
     let opening = opening.unwrap_or(from);
+
     add_involved_nodes(&mut nodes, from, to, injections, observations);
     let limit = check.get(fact::LIMIT_SECONDS);
     let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;

@@ -111,6 +111,7 @@ fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
             let source = handover.source;
             handovers.push((handover.start, format!("keys {verb} from group {source} to {shard}")));
         }
+
         for consecutive in terms.windows(2) {
             let (_, old, _) = &consecutive[0];
             let (time, new, _) = &consecutive[1];
@@ -119,6 +120,7 @@ fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
             }
         }
     }
+
     let mut sentences = Vec::new();
     sentences.extend(latest_events("Handovers", handovers));
     sentences.extend(latest_events("New leaders", leaders));

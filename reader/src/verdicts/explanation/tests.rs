@@ -49,10 +49,12 @@ pub(super) fn input(
             text += &format!("{event}\n");
         }
     }
+
     let poll = |(ms, node, role, term): &(u64, &str, &str, u64)| {
         let status = json!({"time": ms * 1_000_000, "type": if *role == "silent" { "silent" } else { "status" }, "node": node, "role": role, "term": term, "leader": "n3", "commit": 0, "last": 0});
         serde_json::from_value(status).unwrap()
     };
+
     let file = tempfile::NamedTempFile::new().unwrap();
     let options = CheckOptions::default();
     std::fs::write(&file, text).unwrap();
@@ -196,9 +198,11 @@ fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_mis
     let early = "write 1; write 2; read null 2; read null 1; read null 2";
     let mut input = input("kv", &format!("{early}; {late}"), &[]);
     input.receipts = vec![receipt("pause", "n2", 27, 28), receipt("pause", "n2", 66, 67)];
+
     let document = judge(&input, &CheckOptions::default()).unwrap().0;
     let failure = crate::verdicts::failures::failures(&document).remove(0);
     let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
+    // On k7, the right read begins at 20 ms and the stale one ends at 35 ms. Only the first pause lies between.
     assert_eq!((window, failure.suspects), ([20, 35], vec![27]));
 }
 
@@ -240,6 +244,7 @@ fn the_scene_of_a_crash_ends_with_the_exit() {
     let document = VerdictDocument { checks, ..VerdictDocument::provisional("run") };
     let exits = [exit(1, "fault"), exit(9, "unexplained"), exit(20, "stop")];
     let found = scene(&document, &[partition(4)], &exits).unwrap();
+    // The scene runs from the partition to the unexplained exit.
     assert_eq!((found.from.0, found.to.0, found.nodes[0]), (4_000_000, 9_000_000, NodeId(3)));
 }
 
@@ -248,6 +253,7 @@ fn every_leader_during_a_violation_is_named() {
     let polls = [
         (0, "n1", "leader", 1),
         (2, "n4", "leader", 2),
+        // A deposed leader that still claims its old term is no change.
         (3, "n1", "leader", 1),
         (4, "n3", "leader", 3),
     ];
@@ -311,6 +317,7 @@ fn a_write_is_called_lost_only_if_the_cluster_was_asked() {
 
 #[test]
 fn a_node_that_stays_down_may_hold_a_missed_write() {
+    // n3 crashes either before the cluster is asked, or afterwards.
     for (crash_ms, expected) in [(17, "missed-write"), (50, "lost-write")] {
         let mut input = asked(input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]));
         let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": "exit code 1", "cause": "unexplained"});
@@ -398,16 +405,20 @@ fn the_faults_that_can_be_the_cause_are_named_or_else_their_absence() {
     let idle =
         Injection { fault: "slow".to_owned(), ineffective: Some(String::new()), ..kill(2, 18, 19) };
     let never_back = Injection { end: None, ineffective: Some(String::new()), ..kill(1, 16, 0) };
+
     for (faults, text) in [
         (
             vec![kill(2, 1, 2), partition(12), idle, kill(2, 26, 27)],
             "n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
+        // The kill of another node has long ended.
         (
             vec![kill(3, 1, 2)],
             "None was active at the time. The previous fault had ended 23.0 ms earlier.",
         ),
+        // A kill counts even without a recorded effect, if its node never came back.
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
+        // This kill follows the failure.
         (vec![kill(2, 26, 27)], "None had been injected when the change was first missed."),
         (vec![], "None had been injected. So the failure needs no fault."),
     ] {
@@ -422,6 +433,7 @@ fn of_many_faults_three_are_named_and_the_rest_summed_up() {
     receipts[0].evidence = json!({"files": {"n1": ["wal"]}});
     receipts[1] = receipt("wipe", "n3", 3, 3);
     let injections = crate::verdicts::evidence::injection::injections(&receipts, &[]);
+
     let origin = json!(origin(&injections, &receipts));
     assert_eq!(origin["fault"].as_str().unwrap().lines().count(), 3);
     assert_eq!(origin["others"], "kill ×17, power-loss ×1, wipe ×1.");
@@ -467,8 +479,11 @@ fn a_fault_is_told_as_far_as_it_had_come() {
     pause.cut = vec![faults::Link::new(NodeId(1), NodeId(2))];
     let resumed =
         faults::Receipt { evidence: json!({"paused_until": 19_000_000}), ..pause.clone() };
+
     for (receipt, text) in [
+        // The failure is at 25 ms, and this power loss takes effect only at 30 ms.
         (late, "None was seen to have an effect by then."),
+        // The slow syncs that lead up to it begin at once.
         (slow, "syncs of n2 slowed, starting 9.0 ms before the failure."),
         (pause, "n2 cut off and at first paused, starting 9.0 ms before the failure."),
         (resumed, "n2 paused, from 9.0 ms to 6.0 ms before the failure, and still cut off."),
@@ -531,8 +546,11 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     let mut check = Check::new("replicas", Verdict::Invalid, "").at_nodes(&[2, 1, 3].map(NodeId));
     check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
     let injections = &[100, 200, 300, 400, 500, 520, 540].map(|start| kill(2, start, start + 10));
+
     for (case, seen, expected) in [
+        // Without a known beginning, the latest faults are named.
         ("no bound", vec![], [540, 520, 500]),
+        // The nodes agreed at 150 ms, and the first write that differs came at 250 ms.
         ("an agreement", vec![agreement.clone()], [200, 300, 400]),
         ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], [300, 400, 500]),
         ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], [540, 520, 500]),

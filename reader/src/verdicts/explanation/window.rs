@@ -61,10 +61,13 @@ impl Window {
         if failure.is_of_crash_state() {
             return None;
         }
+
         let observed = super::first_observed(check, facts.observations);
         let seen_wrong =
             failure.time.or(observed).or_else(|| check.moment(failure.violation.unwrap_or(0)))?;
         let symptom = Symptom::of(failure, check);
+
+        // Prefer evidence that was stored or that a proof gives, if it belongs to this very time.
         let proof = failure.violation.and_then(|number| check.violations.get(number));
         let stored = check.get(EVIDENCE).unwrap_or_default().into_iter();
         let mut candidates = stored
@@ -84,6 +87,7 @@ impl Window {
             }
             Symptom::Stall => last_served(node, seen_wrong, facts),
             Symptom::Crash => {
+                // The later of the two times. `None` is less than any time.
                 last_served(node, seen_wrong, facts).max(last_ready(node?, seen_wrong, facts))
             }
             Symptom::Loss | Symptom::WrongAnswer => Some(evidence_of_proof(proof?)?.seen_right()),
@@ -151,6 +155,7 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
     let examples =
         Vec::from_iter(check.violations.iter().map(|proof| WrongAnswer::of(proof, answers)));
     let confirmations = Vec::from_iter(check.violations.iter().map(confirmed_until));
+
     check.annotate_failures(|failure| {
         let violation = failure.violation;
         let of_rule =
@@ -169,9 +174,11 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
             stored.push(StoredEvidence { violation, evidence: evidence.clone() });
             evidence
         };
+
         failure.seen_right = Some(evidence.seen_right());
         failure.time = Some(evidence.seen_wrong());
     });
+
     if !stored.is_empty() {
         check.set(EVIDENCE, stored);
     }

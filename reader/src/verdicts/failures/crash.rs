@@ -287,6 +287,7 @@ fn with_placeholders(message: &str) -> String {
         let compile = |(pattern, text)| (Regex::new(pattern).expect("the pattern is valid"), text);
         replacements.map(compile).into()
     });
+
     let mut text = message.to_owned();
     for (pattern, replacement) in &*REPLACEMENTS {
         text = pattern.replace_all(&text, *replacement).into_owned();

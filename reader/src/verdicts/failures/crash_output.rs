@@ -83,6 +83,7 @@ impl CrashOutput {
                 .chain(&cause.further_lines)
                 .any(|text| lacks(&shape(text)));
         }
+
         let lines = OutputLine::read_all(log);
         let words = LastWords::of(&lines, super::crash::is_sudden(self.signal));
         let last_specific = words.lines.iter().rfind(|index| lines[**index].is_specific);

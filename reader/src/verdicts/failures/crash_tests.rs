@@ -91,14 +91,18 @@ fn the_trace_after_a_signal_names_the_functions() {
 fn an_error_that_the_node_survived_names_no_crash() {
     let served = "12:00:02 INFO applied\n".repeat(30);
     for error in ["12:00:01 ERROR cannot reach n2", "Exception in thread \"a\" a.Timeout"] {
+        // Just before a signal, the error is only context. After 30 ordinary lines, it is not named at all.
         assert!(name(error, Some(libc::SIGSEGV)).starts_with("SIGSEGV after "));
         assert_eq!(
             name(&format!("{error}\n{served}no space"), None),
             "no space · cause and function unknown"
         );
     }
+
+    // These signals are how a program ends itself, so the line before them is its error.
     assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · function unknown");
     assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · function unknown");
+
     let former = Signature::new(FailureKind::Crash, "ERROR no peer").id();
     assert_eq!(
         crash(&format!("ERROR no peer\n{served}"), Some(libc::SIGSEGV)).former_ids[0],

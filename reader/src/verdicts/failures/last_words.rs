@@ -88,6 +88,7 @@ impl<'a> OutputLine<'a> {
             )
             .expect("the pattern is valid")
         });
+
         let shape = shape(text);
         let is_error = is_error_record(text);
         let has_time = TIME.is_match(text);
@@ -95,6 +96,7 @@ impl<'a> OutputLine<'a> {
         let is_indented = text.starts_with([' ', '\t']);
         let is_record = has_time || is_error.is_some();
         let words = format!(" {} ", shape.to_lowercase());
+
         Self {
             text,
             shape,
@@ -166,6 +168,7 @@ impl LastWords {
         let mut search = Search::default();
         for index in (0..lines.len()).rev() {
             let line = &lines[index];
+            // Before a sudden end, a line is only context, unless it is part of an error.
             let is_unrelated = is_sudden
                 && !search.has_error
                 && !line.is_detail
@@ -186,6 +189,8 @@ impl LastWords {
             // Other threads go on with their usual lines while the process ends.
             context.retain(|index| lines[*index].is_alarming || !lines[*index].is_repeated);
         }
+
+        // Restore the order of the log, and keep the first line of each shape. Empty shapes are dropped.
         taken.reverse();
         let mut shapes = BTreeSet::from([""]);
         taken.retain(|index| shapes.insert(&lines[*index].shape));

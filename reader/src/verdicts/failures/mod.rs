@@ -253,6 +253,7 @@ pub fn failures(document: &VerdictDocument) -> Vec<DistinctFailure> {
 pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
     let is_invalid = |check: &Check| check.verdict == Verdict::Invalid;
     let has_crash = checks.iter().any(|check| check.is(CheckName::Crashes) && is_invalid(check));
+
     let mut failures = Vec::new();
     for check in checks {
         let mut own = check.failures();
@@ -263,6 +264,7 @@ pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
         }
         failures.append(&mut own);
     }
+
     // The sort is stable, so a crash of the live run is kept rather than the same crash on a crash state.
     failures.sort_by_key(|failure| Reverse(failure.gravity));
     let mut distinct: Vec<DistinctFailure> = Vec::new();

@@ -74,6 +74,7 @@ impl Reach {
         let is_whole = !has_ended_early && (is_covered || has_passed(CheckName::Recovery));
         // A run of the user's programs has no check `power`.
         let has_power = named(CheckName::Power).is_none() || has_passed(CheckName::Power);
+
         let mut checks = BTreeSet::new();
         if is_whole && has_power && document.is_final() {
             let decided = document.checks.iter().filter(|check| {
@@ -87,11 +88,13 @@ impl Reach {
                 checks.insert(CheckName::Corruption.code());
             }
         }
+
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         let mut classes = BTreeSet::from_iter(effective.map(|(name, _)| name.clone()));
         if named(CheckName::Coverage).is_some_and(|check| check.has(fact::ALL_SYNCED)) {
             classes.insert(PowerLoss.name().to_owned());
         }
+
         let untested = document.checks.iter().filter_map(|check| check.get(UNTESTED_KINDS));
         let untested_kinds = untested.flatten().collect();
         let failover = named(CheckName::Recovery).and_then(|check| check.get(fact::FAILOVER_SEEN));
@@ -136,8 +139,10 @@ mod tests {
     #[test]
     fn a_stale_read_repeats_a_missed_write_only_if_the_resting_keys_were_there() {
         for (has_all_resting_keys, found, expected) in [
+            // A stale read stands for the missed write only if the run showed that no resting key was lost.
             (false, "stale-read", None),
             (true, "stale-read", Some("stale-read")),
+            // A lost or a missed write is always the better match.
             (false, "stale-read lost-write", Some("lost-write")),
             (true, "stale-read lost-write", Some("lost-write")),
             (true, "stale-read missed-write", Some("missed-write")),

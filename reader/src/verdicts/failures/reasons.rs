@@ -95,6 +95,7 @@ impl DistinctFailure {
             Reason::StuckShard => (Stall, "a shard did not come to rest"),
             Reason::EndedEarly | Reason::MissingFiles => (Stall, "the run was incomplete"),
         };
+
         Self::new(Signature::new(FailureKind::Reason(reason), ""), gravity, title)
     }
 }

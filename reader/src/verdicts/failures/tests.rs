@@ -65,6 +65,7 @@ fn a_crash_without_a_function_keeps_its_id_of_0_8_as_a_former_id() {
             "{log}"
         );
     }
+
     assert!(
         crash("").has_id(&Signature::new(FailureKind::Crash, "no output").id()),
         "the id of 0.7.0"
@@ -76,6 +77,7 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
     let [bare, cut, load] = ["", "  1: db::cut", "  1: db::load"].map(|frame| {
         crash(&format!("thread 'a' panicked at /rustc/a.rs:1:2:\nboom\n{frame}")).signature
     });
+    // Two different backtraces are two crashes, but either may be the one without a backtrace.
     assert!(bare.may_equal(&cut) && load.may_equal(&bare) && !cut.may_equal(&load));
 }
 
@@ -170,11 +172,13 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let expected = [
         "linearizable lost-write  None",
         "linearizable diverged  None",
+        // Both gaps are one failure, at the earlier time. The live crash stands for that of the crash state.
         "crashes crash gap Some(2)",
         "crashes crash torn Some(3)",
         "recovery not-served  None",
     ];
     assert_eq!(Vec::from_iter(listed.iter().map(text)), expected);
+
     let json = serde_json::json!(document);
     assert_eq!(json["failures"][2]["id"], listed[2].id());
     assert_eq!(VerdictDocument::deserialize(json).unwrap(), document);
@@ -182,6 +186,7 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
 
 #[test]
 fn a_stall_after_an_excused_crash_is_listed_beside_other_failures() {
+    // A crash that counts explains the stall. An excused one does not.
     for (of_crashes, expected) in [(Verdict::Invalid, "crashes"), (Verdict::Unknown, "recovery")] {
         let mut stall = Check::of(CheckName::Recovery, Verdict::Invalid, "");
         stall.set_failures([]);

@@ -33,17 +33,20 @@ pub fn judge_answers(
         cancelled: Arc::clone(cancelled),
         ..CheckOptions::default()
     };
+
     let check = match check_workload(workload, &facts, &options, Instant::now(), "") {
         Ok((check, _)) if check.verdict == Verdict::Valid => return TrialResult::Valid,
         Ok((check, _)) if check.verdict == Verdict::Invalid => check,
         Ok((check, _)) => return TrialResult::Unknown(check.message),
         Err(failure) => return TrialResult::Unknown(failure.message),
     };
+
     let written = file.create().and_then(|file| {
         let mut writer = history::Writer::new(BufWriter::new(file), &input.history.header)?;
         input.history.events().iter().try_for_each(|event| writer.append(event))?;
         writer.flush()
     });
+
     let proof = check.violations.into_iter().find_map(|violation| violation.explanation);
     let (what, mut details) = match proof {
         Some(proof) => (proof.headline, proof.reasons),

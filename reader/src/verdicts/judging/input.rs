@@ -41,12 +41,14 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
     if input.beginning.is_empty() {
         return Err(malformed(path, &HistoryError::Empty));
     }
+
     // An input that is not plain text is converted as a whole, and `beginning` then holds all of it.
     if !history::is_plain(&input.beginning) {
         let bytes = read_rest(path, &mut input, None)?;
         let plain = history::to_plain_until(bytes.into(), &stop);
         input.beginning = plain.map_err(|e| malformed(path, &e))?.into_owned();
     }
+
     let format = match options.format {
         Some(format) => format,
         None => detect(path, &mut input)?,
@@ -55,6 +57,7 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         let problem = format!("{} has its keys in `key` fields", name(path));
         return Err(Failure::usage(format!("{problem}; `--independent` is for other formats")));
     }
+
     let read = if format == Format::Jsonl {
         history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
     } else {
@@ -144,6 +147,7 @@ fn read_rest(
     // The other formats may hold a whole history in one line.
     let has_lines =
         matches!(format, Some(Format::Txt | Format::Log | Format::Awdit | Format::IsoVista));
+
     let mut bytes = std::mem::take(&mut input.beginning);
     let mut line_start = 0;
     loop {
@@ -155,6 +159,7 @@ fn read_rest(
         if has_lines {
             line_start = check_line_lengths(path, &bytes, line_start)?;
         }
+
         let read = input.rest.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes);
         if read.map_err(|e| unreadable(path, &e))? == 0 {
             return Ok(bytes);
@@ -256,6 +261,7 @@ mod tests {
             let mut input = Input { beginning: beginning.to_vec(), rest: Box::new(rest), size: 0 };
             assert_eq!(detect(Path::new(STDIN), &mut input).ok(), Some(format));
         }
+
         let rest = Box::new(std::io::repeat(b'y'));
         let mut endless = Input { beginning: b"y".to_vec(), rest, size: 0 };
         assert!(detect(Path::new(STDIN), &mut endless).is_err());

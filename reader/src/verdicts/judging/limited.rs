@@ -124,9 +124,11 @@ mod tests {
     #[test]
     fn reading_a_long_input_ends_at_either_limit() {
         for (length, memory_bytes, budget, halt) in [
+            // No limit, then no time, then no memory.
             (2 * FREE_BYTES, u64::MAX, Duration::MAX, None),
             (2 * FREE_BYTES, u64::MAX, Duration::ZERO, Some(Halt::Stopped)),
             (2 * FREE_BYTES, 1, Duration::MAX, Some(Halt::Bytes)),
+            // A short input is read whatever the limits are.
             (FREE_BYTES, 1, Duration::ZERO, None),
         ] {
             let options = CheckOptions { memory_bytes, budget, ..CheckOptions::default() };

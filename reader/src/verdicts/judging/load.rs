@@ -146,6 +146,7 @@ impl CheckInput {
             History::from_events(Header::new(&plan.workload), Vec::new(), Order::Time)
                 .map_err(|error| malformed(&folder.history(), &error))
         };
+
         let history = if folder.history().exists() {
             let parsed = open_history(&folder.history(), limits)?;
             match parsed {
@@ -156,12 +157,14 @@ impl CheckInput {
         } else {
             Record::Absent
         };
+
         let mut loaded = LoadedRecords::default();
         let history = loaded.take(folder.history(), Dependents::All, history, history_entries);
         let history = match history {
             Some(history) => history,
             None => empty_history()?,
         };
+
         let mut recorded = Self::of_history(folder.name(), history);
         recorded.notes.splice(..0, plan.warning.clone());
         recorded.read_records(folder, &plan, &mut loaded);
@@ -178,11 +181,13 @@ impl CheckInput {
             Assertions, Coverage, Crashes, Programs, Recovery, Revisions, Shards, States,
         };
         use Dependents::{All, Only};
+
         self.receipts = lines(loaded, folder.faults(), "faults", All).unwrap_or_default();
         let observations = LineFile::of_run(folder.cluster(), "cluster").read();
         let observations = observations.map(|(lines, damage)| (until_check(lines), damage));
         self.observations =
             loaded.take_lines(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
+
         self.waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
         self.statements = lines(
             loaded,
@@ -191,10 +196,12 @@ impl CheckInput {
             Only(&[Assertions, Programs, Coverage]),
         )
         .unwrap_or_default();
+
         self.revisions = lines(loaded, folder.revisions(), "revisions", Only(&[Revisions]));
         if built_in::find(plan.adapter()).is_some_and(|system| system.has_revisions) {
             self.revisions.get_or_insert_default();
         }
+
         let further = &mut self.further;
         further.states = lines(loaded, folder.states(), "states", Only(&[States, Coverage]));
         if plan.shards.is_some() {
@@ -203,6 +210,7 @@ impl CheckInput {
                     .unwrap_or_default(),
             );
         }
+
         further.limits = lines(loaded, folder.limits(), "limits", All).unwrap_or_default();
         let disks = loaded.take(folder.disks(), All, records::disks::read(folder), Vec::len);
         further.has_simulated_disks = disks.is_some();

@@ -57,10 +57,13 @@ mod tests {
     fn the_history_counts_and_a_search_always_has_some() {
         let mib = |count: u64| count << 20;
         for (limit, used, expected) in [
+            // The search gets what the process has not used yet.
             (2048, 0, 2048),
             (2048, 900, 1148),
+            // It gets at least 64 MiB.
             (2048, 2040, 64),
             (2048, 9000, 64),
+            // It never gets more than the limit.
             (10, 0, 10),
             (10, 9, 10),
         ] {

@@ -297,6 +297,7 @@ fn write_counterexample_of(
         }
         return history::write_counterexample(file, &part, &operations).map(drop);
     }
+
     let Some(earlier) = &violation.earlier else {
         return history::write_counterexample(file, history, &operations).map(drop);
     };
@@ -337,6 +338,7 @@ fn judge_since(
         None => workload.functions().to_vec(),
     };
     let facts = recorded.facts(&requested, &functions, &injections);
+
     let started = Instant::now();
     let WorkloadResult { check: workload_check, orders, planted, counts, seconds } =
         judge_workload(workload, recorded, facts, options, since)?;
@@ -354,6 +356,7 @@ fn judge_since(
         planted: planted.as_ref(),
         ..recorded.evidence(facts)
     };
+
     let checks = checks::judge(&evidence);
     let check_seconds =
         if workload_check.is_some() { started.elapsed().as_secs_f64() } else { 0.0 };
@@ -392,11 +395,13 @@ fn judge_workload(
     let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
     let observations = &records::Observation::of_kind(facts.observations, main_kind);
     let main_facts = Facts { observations, ..facts };
+
     let search = || {
         has_operations
             .then(|| check_workload(workload, &main_facts, options, since, &recorded.name))
     };
     let count = || (counts(&facts.history.operations), seconds(&facts));
+    // A second thread pays off only for a long history.
     let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
         (search(), count())
     } else {
@@ -405,6 +410,7 @@ fn judge_workload(
             (search(), counting.join().expect("to count cannot panic"))
         })
     };
+
     let Some((mut check, orders)) = judged.transpose()? else {
         return Ok(WorkloadResult {
             check: None,
@@ -421,6 +427,7 @@ fn judge_workload(
         let stop = stop(options, Instant::now());
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
+
     check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
     note_unseen_answers(&mut check, workload.properties().needed_answers, facts.history, &counts);
     Ok(WorkloadResult { check: Some(check), orders, planted, counts, seconds })

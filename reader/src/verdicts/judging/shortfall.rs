@@ -30,6 +30,7 @@ pub fn find(
         let what = Observed::NoPeerTraffic;
         recorded.observations.insert(0, Observation { time: Nanos(0), what });
     }
+
     let Ok(workload) = find_workload(&recorded, &CheckOptions::default()) else {
         return Vec::new();
     };
@@ -38,10 +39,12 @@ pub fn find(
     let requested = requested_classes(Some(plan), &ended_faults, &recorded.observations);
     let functions = plan.functions(workload);
     let observations = &Observation::of_kind(&recorded.observations, plan.watched_kind());
+
     let options = CheckOptions::default();
     let effects =
         own_workload.model.map(|model| model::brief_effects(model, &recorded.history, &options));
     let effects = effects.as_ref();
+
     let facts =
         Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended_faults) };
     let evidence = Evidence { workload: Some(workload), ..recorded.evidence(facts) };

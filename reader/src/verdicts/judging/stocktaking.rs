@@ -112,6 +112,7 @@ impl LoadedRecords {
     ) -> Inventory {
         /// Stands for a file that had more entries than it has, however many.
         const MORE: u64 = u64::MAX;
+
         let facts = recorded.facts(&[], &[], &[]);
         let mut lower_bounds = Vec::new();
         if !recorded.history.operations.is_empty() {
@@ -123,6 +124,7 @@ impl LoadedRecords {
         if facts.phase(Phase::Work).is_some() {
             lower_bounds.push((folder.history(), MAY_BE_EMPTY));
         }
+
         if let Some(verdict) = verdict.filter(|verdict| verdict.is_final()) {
             lower_bounds.extend(counted_by(verdict, folder));
             if lacks_observations(recorded, verdict) {
@@ -143,6 +145,7 @@ impl LoadedRecords {
                 }
             }
         }
+
         // Of several bounds for one file, the last and highest counts.
         lower_bounds.sort();
         lower_bounds.into_iter().map(|(path, entries)| (name(&path), entries)).collect()

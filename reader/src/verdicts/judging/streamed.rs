@@ -27,11 +27,13 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     if !is_supported || path.metadata().ok()?.len() < SMALLEST_BYTES {
         return None;
     }
+
     let (format, input) = input::open_plain(path, limits)?;
     let exported = exported_settings(format, &input.beginning);
     if exported.as_ref().is_some_and(needs_general_reader) {
         return None;
     }
+
     let header = exported.as_ref().map(|history| &history.header);
     let workload = options.workload.as_deref().or(header.map(|header| &*header.workload));
     let consistency =
@@ -41,6 +43,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     else {
         return unread(path, CheckName::Isolation, limits);
     };
+
     let started = Instant::now();
     let stop = super::stop(options, limits.started);
     // A violation that was found gets its proof, however late. This pass keeps only a few lines.
@@ -51,6 +54,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     // If the checker panics, fall back to the general reader, which reports the panic.
     let judged = catch_unwind(AssertUnwindSafe(|| transactions.verdict(reopen, &judge_options)));
     let Ok(Some((judged, mut history))) = judged else { return None };
+
     let workload: &dyn Workload = workloads::by_name(&history.header.workload)?;
     records::plan::workload::check_model(workload, history.header.consistency.as_deref()).ok()?;
     // Only the general reader sees whether all answers have the odd form that those of the proof have.
@@ -58,6 +62,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     if workloads::notation(workload, &history).is_some() {
         return None;
     }
+
     let facts = Facts { functions: workload.functions(), ..Facts::of(&history) };
     let (mut check, orders) =
         verdicts::checks::workload::isolation(workload, &facts, judged.isolation, &|| {
@@ -68,6 +73,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {
         check.remove(fact::ADVISED_LEVEL);
     }
+
     let document = document(path, check, &transactions, started);
     // Freeing the arrays is slow, and the process is about to exit.
     std::mem::forget(transactions);

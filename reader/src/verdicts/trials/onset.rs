@@ -147,8 +147,11 @@ mod tests {
         let faults = [("kill".to_owned(), 2)].into();
         let onset = LiveOnset { faults, delay_ns: 5, functions: ["read".to_owned()].into() };
         for (second_fault, read, end, expected) in [
+            // The failure showed 5 ns after the second kill, so the replay must serve a read after 25 ns.
             ("kill", 26, 31, true),
+            // There is no second kill.
             ("pause", 26, 31, false),
+            // The read is too early, or comes after the end.
             ("kill", 24, 31, false),
             ("kill", 32, 31, false),
         ] {

@@ -30,12 +30,15 @@ fn failure(text: &str) -> DistinctFailure {
 fn a_run_fails_passes_or_does_not_test() {
     // The failures of the first run, of which the first is sought; those of the later run; what that run lacks.
     for (first, later, lacks, expected) in [
+        // A failure that recurs counts, whatever the run lacks.
         ("stale-read", "stale-read", "coverage recovery", Failed),
+        // A pass needs a whole run with the deciding check, enough power and the faults that the failure needs.
         ("stale-read", "", "", Passed),
         ("stale-read", "", "power", Untested),
         ("stale-read", "", "linearizable", Untested),
         ("stale-read", "", "end", Untested),
         ("stale-read", "", "need", Untested),
+        // The run names this kind as untested.
         ("raft-kept-tail", "", "", Untested),
         ("stale-read", "crash!", "", Passed),
         ("stale-read", "crash", "coverage", Passed),
@@ -44,6 +47,7 @@ fn a_run_fails_passes_or_does_not_test() {
         ("stale-read", "crash", "coverage kill", Untested),
         ("stale-read", "crash", "coverage recovery", Untested),
         ("stale-read", "lost-write", "", Passed),
+        // The later failure may be the same one under another name.
         ("stale-read", "missed-write+", "", Untested),
         ("lost-write", "stale-read", "", Passed),
         ("lost-write", "missed-write", "", Untested),
@@ -74,9 +78,11 @@ fn a_run_fails_passes_or_does_not_test() {
         let mut document = VerdictDocument::of("run", checks.to_vec());
         let kills = document.coverage.faults.entry("kill".into()).or_default();
         kills.effective = u64::from(!lacks.contains("kill"));
+
         let failures = later.split_whitespace().map(failure).collect();
         let run = Reach { failures, ..Reach::of(&document) };
         let run = if lacks == "end" { run.cut_short() } else { run };
+
         let beside = Vec::from_iter(first.split(' ').map(failure));
         let mut sought = SoughtFailure::new(beside[0].clone(), beside);
         sought.needs.extend((lacks == "need").then(|| "pause".to_owned()));

@@ -132,8 +132,10 @@ pub fn read(folder: &Path, mut on_record: impl FnMut(Record<'_>)) -> Vec<(u64, u
     // A ring without a readable segment counts as failed.
     let mut has_recording_failed = true;
     let mut next_number = 0;
+
     for number in numbers(folder) {
         let Ok(segment) = fs::read(folder.join(number.to_string())) else { continue };
+        // A missing or unreadable segment leaves a gap, which ends with the next record.
         is_after_gap |= number != next_number;
         for record in records(&segment) {
             if is_after_gap {
@@ -146,6 +148,7 @@ pub fn read(folder: &Path, mut on_record: impl FnMut(Record<'_>)) -> Vec<(u64, u
         next_number = number + 1;
         has_recording_failed = is_broken(&segment);
     }
+
     if has_recording_failed || is_after_gap {
         gaps.push((last_time, u64::MAX));
     }

@@ -112,6 +112,7 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
         report.frames.drain(..raisers);
         report.statement = None;
     }
+
     let shown = FatalError::new(lines, source, &report, &raisers::place(&report.frames));
     let raiser_lines = lines_of(&all_frames[..all_frames.len() - report.frames.len()]);
     // A panic of Rust names its own file, and a logged record has no frames.
@@ -122,6 +123,7 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
         _ if all_frames.is_empty() => logged_caller(lines[report.first]),
         _ => None,
     };
+
     let message = shown.message + &caller.map_or(String::new(), |place| format!(" ({place})"));
     Some(FatalError { message, shown_cause: shown.cause, raiser_lines, ..error })
 }
@@ -203,6 +205,7 @@ fn last_error<'a>(lines: &[&'a str]) -> Option<(Source, Report<'a>)> {
         let may_be_old = source.is_survivable() || *source == Source::Handler;
         !may_be_old || !has_survived(&lines[report.last + 1..])
     };
+
     let reported = (0..lines.len()).rev().find_map(|index| report::parse(lines, index));
     let reported = reported.map(|report| (source(lines, &report), report)).filter(is_current);
     let logged = logged_error::find_fatal(lines).map(|(message, first, last)| {
@@ -218,6 +221,8 @@ fn last_error<'a>(lines: &[&'a str]) -> Option<(Source, Report<'a>)> {
             .is_none_or(|(_, report)| logged.1.first > report.last + LINES_AFTER_UNCAUGHT)
     };
     let error = logged.filter(is_later).or(reported);
+
+    // A trace from a signal handler may replace either.
     let trace = report::last_native_trace(lines).map(|report| (Source::Handler, report));
     let replaces_error = |trace: &(Source, Report<'_>)| {
         error
@@ -369,6 +374,7 @@ pub(crate) fn cut<'a>(
     let Some((first, last)) = message else {
         return lines[lines.len().saturating_sub(count)..].to_vec();
     };
+
     if last - first < count {
         let mut excerpt = without_interleaved(&lines[first..]);
         excerpt.truncate(count);
@@ -382,6 +388,7 @@ pub(crate) fn cut<'a>(
         }
         return excerpt;
     }
+
     // The trace is longer than the excerpt. Keep its first line and its end, which says where the
     // error occurred.
     let end_length = count.saturating_sub(1);

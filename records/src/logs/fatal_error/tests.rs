@@ -11,6 +11,7 @@ fn message(output: &str) -> Option<String> {
 #[test]
 fn each_language_has_its_own_way_to_end() {
     for (output, expected) in [
+        // Rust.
         (
             "ready\nthread 'main' (41) panicked at src/raft.rs:3:5:\nindex out of bounds: the len is 0\n\
                  stack backtrace:\n   0: rust_begin_unwind\nnote: Some details are omitted, run with `RUST_BACKTRACE=full`",
@@ -24,6 +25,7 @@ fn each_language_has_its_own_way_to_end() {
             "thread 'a' panicked at 'boom', src/a.rs:1:2\nnote: x",
             "panicked at 'boom', src/a.rs:1:2",
         ),
+        // Go.
         (
             "panic: assignment to entry in nil map\n\ngoroutine 1 [running]:\npanic({0x46d0e0?, 0x4b4a68?})\n\
                  \t/usr/lib/go/src/runtime/panic.go:884 +0x1d\nmain.apply(...)\n\t/app/main.go:5\nexit status 2",
@@ -33,6 +35,7 @@ fn each_language_has_its_own_way_to_end() {
             "fatal error: all goroutines are asleep - deadlock!\n\ngoroutine 1 [chan receive]:\nmain.main()\n\t/app/main.go:5 +0x1d",
             "fatal error: all goroutines are asleep - deadlock! (/app/main.go:5)",
         ),
+        // Java, Node.js and Python.
         (
             "Exception in thread \"main\" java.lang.IllegalStateException: no log\n\tat db.Log.open(Log.java:12)\n\tat db.Main.main(Main.java:3)",
             "java.lang.IllegalStateException: no log (Log.java:12)",
@@ -47,6 +50,7 @@ fn each_language_has_its_own_way_to_end() {
                  File \"/app/node.py\", line 4, in main\n    log[3]\n    ~~~^^^\nIndexError: list index out of range",
             "IndexError: list index out of range (/app/node.py:4)",
         ),
+        // C and C++.
         (
             "node: log.c:12: append: Assertion `index > last' failed.\nAborted",
             "node: log.c:12: append: Assertion `index > last' failed.",
@@ -59,6 +63,7 @@ fn each_language_has_its_own_way_to_end() {
         assert_eq!(message(output).as_deref(), Some(expected));
         assert!(uncaught(&Vec::from_iter(output.lines())).is_some(), "{output}");
     }
+
     assert_eq!(message("started\ncannot open the log"), None);
     assert_eq!(message("Traceback (most recent call last):\n  File \"x\""), None, "cut off");
 }
@@ -69,8 +74,11 @@ fn an_error_that_the_program_reports_itself_is_not_uncaught() {
         ("SIGSEGV: segmentation violation\nPC=0x0", Some(Uncaught::Panic)),
         ("db.rb:3:in `open': no log (RuntimeError)", Some(Uncaught::Exception)),
         ("Unhandled exception. System.Exception: no log", Some(Uncaught::Exception)),
+        // The user has interrupted the program.
         ("Traceback (most recent call last):\n  x\nKeyboardInterrupt", None),
+        // The program has recovered from the panic, and printed the stack itself.
         ("panic: bad request\ngoroutine 8 [running]:\nruntime/debug.Stack()", None),
+        // Without a trace, these are the program's own words.
         ("panic: bad request", None),
         ("fatal error: this member was removed", None),
         ("ERROR cannot open the log", None),
@@ -122,6 +130,8 @@ fn an_excerpt_holds_the_whole_message_however_long_the_trace_is() {
             assert_eq!(find(&excerpt).map(|e| e.message), message(&output));
         }
     }
+
+    // Without an error, the excerpt is the end of the output.
     assert_eq!(excerpt(&["a", "b", "c"], 2), ["b", "c"]);
     assert!(excerpt(&[], 2).is_empty());
 }
@@ -134,6 +144,7 @@ fn an_error_is_placed_in_the_caller_of_the_logger() {
         )
     };
     let zap = "zapcore.(*CheckedEntry).Write()\n\t/go/pkg/mod/zap@v1/entry.go:2\nzap.(*Logger).Panic()\n\t/go/pkg/mod/zap@v1/logger.go:3";
+
     for (output, place, first_function_of_id) in [
             (go(zap), "/app/log.go:12", "main.cut"),
             (go("log.Panicf()\n\t/usr/local/go/src/log/log.go:395"), "/app/log.go:12", "main.cut"),
@@ -145,6 +156,7 @@ fn an_error_is_placed_in_the_caller_of_the_logger() {
                 "db.py:12",
                 "fatal",
             ),
+            // A `KeyError` is not raised on purpose, so its place is the helper itself.
             (
                 "Traceback (most recent call last):\n  File \"db.py\", line 12, in cut\n    critical()\n  \
                  File \"db.py\", line 3, in critical\n    log[7]\nKeyError: 7"
@@ -174,6 +186,7 @@ fn an_error_is_placed_in_the_caller_of_the_logger() {
             assert!(error.message.ends_with(&format!(" ({place})")), "{}", error.message);
             assert_eq!(error.cause.functions[0], first_function_of_id, "listed ids must keep matching");
         }
+
     let record = r#"{"level":"fatal","caller":"db/log.go:12","msg":"gap"}"#;
     assert_eq!(message(record).unwrap(), "gap (db/log.go:12)");
 }
@@ -206,6 +219,7 @@ fn an_error_in_a_standard_library_names_its_caller() {
             "panic: x\n\t/usr/local/go/src/sync/a.go:1\nmain.cut()\n\t/app/log.go:2",
             "a.go:1, called by /app/log.go:2)",
         ),
+        // The other frame belongs to another goroutine.
         ("panic: x\n\t/usr/lib/go/a.go:1\ngoroutine 2 [sleep]:\n\t/app/log.go:2", "a.go:1)"),
         (
             "Traceback (most recent call last):\n  File \"log.py\", line 2\n  File \"/usr/lib/python3/a.py\", line 1\nError",

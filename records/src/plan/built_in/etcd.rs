@@ -61,6 +61,8 @@ mod tests {
                 format!("etcd {version} can return stale reads after a pause, {fixed} does not");
             assert_eq!(stale_read_bug(version), Some(wanted));
         }
+
+        // These versions are older than the bug, have the fix, or only look like an affected one.
         for version in
             ["3.3.27", "3.4.19", "3.4.42", "3.5.28", "3.6.9", "3.6.10", "3.7.0", "3.40.20", "3.5."]
         {

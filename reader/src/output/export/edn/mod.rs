@@ -64,6 +64,7 @@ impl<'a> Layout<'a> {
             keys = BTreeSet::from([only_key]);
             events.retain(|event| event.key.as_deref() == only_key);
         }
+
         // Whether the lines will order operations that their times do not.
         let mut invents_order = false;
         if history.order == Order::Time {
@@ -72,6 +73,7 @@ impl<'a> Layout<'a> {
                 invents_order |= orders_processes(simultaneous);
             }
         }
+
         let workload = workloads::by_name(&history.header.workload);
         let is_register = workload.is_some_and(|workload| workload.is_key_value());
         repeat_arguments(&mut events, is_register);
@@ -91,11 +93,13 @@ impl<'a> Layout<'a> {
         if !self.is_register {
             return Vec::new();
         }
+
         let numbers = self.events.iter().filter_map(|event| match event.process {
             Process::Client(number) => Some(number),
             Process::Nemesis => None,
         });
         let process = Process::Client(numbers.max().map_or(0, |last| last.saturating_add(1)));
+
         let mut writes = Vec::new();
         for &key in &self.keys {
             let value = self.history.header.initial_of(key);
@@ -166,13 +170,16 @@ impl<'a> Layout<'a> {
             Process::Client(number) => (number.to_string(), true),
             Process::Nemesis => (":nemesis".to_owned(), false),
         };
+
         let marks = self.marks(event);
         let (f, mut text) = self.function_and_value(event, marks.is_some());
+        // In a history of several keys, Jepsen expects each value as a pair of key and value.
         match event.key.as_deref().map(|key| value(&key.into())) {
             Some(key) if self.has_pairs && is_client => text = format!("[{key} {text}]"),
             Some(key) => text += &format!(", :key {key}"),
             None => {}
         }
+
         if let Some(marks) = marks {
             text += &format!(", :marks {}", value(&marks.into()));
         }
@@ -185,6 +192,7 @@ impl<'a> Layout<'a> {
         if let Some(error) = &event.error {
             text += &format!(", :error {}", keyword(error));
         }
+
         let time = event.time.0;
         let f = keyword(f);
         format!(":time {time}, :type :{kind}, :process {process}, :f {f}, :value {text}")

@@ -134,14 +134,17 @@ fn history(
     let mut text = format!("{{\"history\":2,\"workload\":\"{workload}\"{header}}}\n");
     let operations: Vec<&str> = operations.split(';').collect();
     for (number, operation) in operations.iter().enumerate() {
+        // The words are the function, the key, the argument and the answer.
         let words: Vec<&str> = operation.split_whitespace().collect();
         let is_last = number + 1 == operations.len();
         let answer = if is_last { last_answer.unwrap_or(words[3]) } else { words[3] };
         let completion = match answer {
+            // `!` is a mismatch, and `=` repeats the argument.
             "!" => ("fail", words[2]),
             "=" => ("ok", words[2]),
             answer => ("ok", answer),
         };
+
         for (index, (kind, value)) in (2 * number..).zip([("invoke", words[2]), completion]) {
             let event = json!({
                 "index": index, "time": time(index), "type": kind, "f": words[0], "node": "n1",
@@ -173,6 +176,8 @@ fn every_workload_keeps_its_verdict() {
     for workload in workloads::all().iter().filter(|workload| workload.name() != "api") {
         assert!(HISTORIES.iter().any(|row| row.0 == workload.name()), "{}", workload.name());
     }
+
+    // The times are all different, equal in threes, or all equal.
     let clocks: [fn(usize) -> usize; 3] = [|at| at + 1, |at| at / 3, |_| 0];
     for (workload, header, operations, wrong) in HISTORIES {
         let row = (workload, header, operations);
@@ -219,6 +224,7 @@ fn what_the_original_left_open_stays_open() {
 fn knossos_gets_the_initial_value_and_the_argument_of_each_write() {
     let row = ("register", r#","initial":0"#, "write a 1 null; read b null 0");
     let export = edn(&history(row, None, |at| at + 1, 0), Some("a")).expect("an export");
+
     let lines: Vec<&str> = export.text.lines().collect();
     let write = ":type :ok, :process 1, :f :write, :value 0, :key \"a\", :initial? true}";
     assert!(lines[1].ends_with(write), "{lines:?}");
@@ -229,6 +235,7 @@ fn knossos_gets_the_initial_value_and_the_argument_of_each_write() {
 #[test]
 fn what_other_checkers_miss_gets_a_warning() {
     for (row, expected) in [
+        // One key that starts empty needs no warning.
         (("register", "", "write a 1 1; read a null 1"), None),
         (("register", "", "write a 1 1; write b 1 1"), Some("the history has 2 keys")),
         (("register", r#","initial":0"#, "read a null 0"), Some("begins with a write")),

@@ -8,6 +8,7 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
     let history = layout.history;
     let header = &layout.history.header;
     let mut warnings = Vec::new();
+
     if layout.invents_order {
         warnings.push(
             "some operations have equal times or none, but EDN orders all events by line: other checkers see a \
@@ -15,6 +16,7 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     if has_own_notation(layout) {
         let workload = &header.workload;
         warnings
@@ -26,6 +28,7 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
             layout.keys.len()
         ));
     }
+
     if layout.is_register {
         warnings.extend(register_warnings(layout));
     } else if !header.initial.is_null() || !header.initial_values.is_empty() {
@@ -34,11 +37,13 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
     if let Some(level) = &header.consistency {
         warnings.push(format!("EDN does not name a promise: ask other checkers for `{level}`"));
     }
+
     let mut marks = layout.events.iter().filter_map(|event| layout.marks(event)).flatten();
     if marks.any(|mark| mark.as_str().is_some_and(|mark| mark.contains("replica"))) {
         warnings
             .push("other checkers do not know that the reads of replicas may be stale".to_owned());
     }
+
     if history.left_out {
         warnings.push("the last line of the history may have been cut, and is left out".to_owned());
     }

@@ -16,6 +16,7 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
     let mut fail = vec![0; buckets];
     let mut info = vec![0; buckets];
     let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); buckets];
+
     for operation in operations {
         let (start, Some(completed)) = clock.span(operation) else { continue };
         let place = (completed.min(end) / bucket_width) as usize;
@@ -28,6 +29,7 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
             Outcome::Info { .. } => info[place] += 1,
         }
     }
+
     let mut p50 = Vec::with_capacity(buckets);
     let mut p99 = Vec::with_capacity(buckets);
     for latencies in &mut latencies {

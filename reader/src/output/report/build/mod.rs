@@ -32,6 +32,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let history = inputs.history.as_ref();
     let nemesis = history.map_or(&[][..], |history| &history.nemesis);
     let all = history.map_or(&[][..], |history| &history.operations);
+
     let missing = VerdictDocument::provisional(&inputs.run);
     let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
     let headline = explanation::headline(verdict);
@@ -39,6 +40,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let violations = violation::panels(verdict, history, clock);
     let proofs = proof_indexes(&violations);
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
+
     let mut page = Page {
         page: FORMAT,
         run: inputs.run.clone(),
@@ -69,6 +71,8 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
         notes: Vec::new(),
         workload,
     };
+
+    // The notes and the paragraph describe the rest of the page, so they come last.
     page.notes = notes(inputs, &page, verdict.violations().count());
     page.paragraph = words::paragraph(&page);
     page
@@ -125,6 +129,7 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     let coverage = &verdict.coverage;
     let has_counts =
         |check: &Check| check.is(CheckName::Coverage) && check.verdict == Verdict::Valid;
+
     let mut facts = Vec::new();
     if coverage.faults.is_empty() || !verdict.checks.iter().any(has_counts) {
         facts.extend(verdict.leader_changes().map(|count| words::fact("leader changes", count)));
@@ -138,10 +143,12 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     ] {
         facts.extend(count.map(|count| words::fact(name, count)));
     }
+
     for (bug, mark) in coverage.marks.iter().filter(|(_, mark)| mark.reached > 0) {
         let value = format!("code reached {} times, mattered {}", mark.reached, mark.triggered);
         facts.push(words::fact(&format!("seeded bug {bug}"), value));
     }
+
     let harness = &verdict.harness;
     let starved = if harness.starved { "; the machine was starved" } else { "" };
     let stalls = format!(

@@ -34,6 +34,7 @@ pub(super) fn operations(
     let weights = choose(all, proofs, clock);
     let drawn = || weights.keys().map(|&place| &all[place]);
     let (lanes, lane_of) = lanes_of_clients(clients, drawn(), clock);
+
     let mut page = Operations { total: all.len(), lanes, ..Operations::default() };
     let mut key_places = BTreeMap::new();
     let mut error_places = BTreeMap::new();
@@ -61,6 +62,7 @@ pub(super) fn operations(
             error,
         ));
     }
+
     if page.rows.len() < page.total {
         page.weights = weights.into_values().collect();
         page.sampled = format!(
@@ -128,6 +130,7 @@ fn lanes<'a>(
             }
             None => LANES_LIMIT - 1,
         };
+
         free_from[lane] = end.max(free_from[lane]);
         lanes[lane].processes.push(process);
         lane_of.insert(process, lane);
@@ -213,6 +216,7 @@ mod tests {
             operation(4, 1, 4, None),
             operation(6, 2, 9, Some(12)),
         ];
+
         let (lanes, lane_of) = lanes(all.iter(), Clock::default());
         assert_eq!(lanes.len(), 2);
         assert_eq!(lanes[1].processes, [1, 2]);

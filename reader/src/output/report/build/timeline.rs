@@ -48,11 +48,14 @@ pub(super) fn faults(
             band.end = Some(clock.position(event.time, event.index));
         }
     }
+
+    // A receipt replaces what the history says about the same fault.
     for receipt in receipts {
         bands.remove(&receipt.id);
     }
     let mut bands: Vec<FaultBand> = bands.into_values().collect();
     bands.extend(receipts.iter().flat_map(|receipt| from_receipt(receipt, observations)));
+
     // The nemesis events of other tools have no ID by which to pair them, so each becomes a band of its own.
     let foreign = nemesis.iter().filter(|event| event.value.get("id").is_none());
     bands.extend(foreign.take(FOREIGN_EVENTS_LIMIT).map(|event| from_foreign_event(event, clock)));
@@ -181,11 +184,13 @@ mod tests {
             (2, "follower", 1),
             (3, "leader", 2),
             (4, "down", 0),
+            // A node that is down is silent too, so this sample extends the stretch `down`.
             (5, "silent", 0),
             (6, "follower", 2),
         ] {
             extend(&mut stretches, Nanos(at * 1_000), role, term);
         }
+
         let drawn: Vec<_> =
             stretches.iter().map(|s| (s.start, s.end, s.role.as_str(), s.term)).collect();
         assert_eq!(

@@ -27,10 +27,12 @@ pub(super) fn panels(
         Some(operation) => clock.span(operation),
         None => (micros(row.invoked), row.completed.map(micros)),
     };
+
     let workload = history.and_then(|history| workloads::by_name(&history.header.workload));
     let is_register =
         workload.is_some_and(|workload| workload.properties().object == Object::Register);
     let value_after = |index| find(index).filter(|_| is_register).map(describe_value_after);
+
     let Some(gravest) = verdict.gravest_check().filter(|check| !check.violations.is_empty()) else {
         return Vec::new();
     };
@@ -56,6 +58,7 @@ fn panel(
     let rows = drawn_rows(check, number, &explanation).into_iter();
     let operations: Vec<ProofOperation> =
         rows.map(|row| proof_operation(row, span(row), violation)).collect();
+
     let first =
         operations.iter().map(|operation| operation.start).min().or(moment).unwrap_or_default();
     let last = operations.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
@@ -63,6 +66,7 @@ fn panel(
     // Add a margin, so that no bar touches the edge.
     let margin =
         if moment.is_some() { MOMENT_MARGIN_MICROS } else { last.saturating_sub(first) / 5 + 1 };
+
     let mut drawing = Drawing::new(check, number, &explanation);
     for (bar, operation) in drawing.bars.iter_mut().zip(&operations) {
         // Any other object has a state only in an order, which need not be that of the rows.
@@ -70,6 +74,7 @@ fn panel(
         let step = step.map(|(place, (_, after))| format!("step {place}: {after}"));
         bar.state = value_after(bar.index).or(step).unwrap_or_default();
     }
+
     Some(ViolationPanel {
         key: violation.key.clone(),
         exact: violation.exact,
@@ -105,6 +110,7 @@ fn proof_operation(
     let step_index = violation.steps.iter().position(|step| step.operation == row.operation);
     let step = step_index.map(|at| &violation.steps[at]);
     let blocked = violation.blocked.iter().find(|blocked| blocked.operation == row.operation);
+
     ProofOperation {
         index: row.operation,
         process: row.process.clone(),

@@ -44,11 +44,13 @@ fn cluster_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
     }
     facts.push(fact("system", system));
     facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
+
     facts.push(fact("nodes", plan.nodes));
     facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
     facts.extend(plan.shards.map(|shards| fact("shards", shards)));
     facts.extend(plan.relays.map(|relays| fact("relays", relays)));
     facts.extend(plan.names_note().map(|how| fact("names", how)));
+
     let images = plan.containers.iter().flat_map(|containers| &containers.images);
     facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
     if let Some(why) = &plan.shared_network {
@@ -92,12 +94,14 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
         }
         Verdict::Invalid => "No correct system behaves like this.",
     };
+
     let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
     let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
     // Beside the exhibits of a failure, only the hints are shown. The figures would distract from the evidence.
     if !exhibits::stored(&page.checks).is_empty() {
         return hints.collect();
     }
+
     let mut sentences = vec![meaning.to_owned()];
     // A run in which only the user's programs worked has no operations to count.
     if page.workload != PROGRAMS {

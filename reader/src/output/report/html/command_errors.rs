@@ -32,6 +32,7 @@ pub(super) fn section(receipts: &[Receipt]) -> Markup {
             }
         }
     };
+
     html! {
         @if !rows.is_empty() {
             section id="command-errors" {

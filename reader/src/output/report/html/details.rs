@@ -63,6 +63,7 @@ fn group_row(
             seconds(&handover.start)
         )
     });
+
     let mut shown_leaders = Vec::new();
     for (time, node, term) in leaders.iter().take(SHARD_ROWS_LIMIT) {
         shown_leaders.push(format!("{node} (term {term}, {})", seconds(time)));
@@ -70,6 +71,7 @@ fn group_row(
     if leaders.len() > SHARD_ROWS_LIMIT {
         shown_leaders.push("…".to_owned());
     }
+
     html! {
         tr {
             td { (shard.group) }
@@ -148,6 +150,7 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
     let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
     let never = moments.seen.saturating_sub(moments.struck);
     let named = moments.never_struck.len();
+
     // The samples are thinned out from the end, so that the last one is always shown.
     let step = moments.growth.len().div_ceil(GROWTH_ROWS_LIMIT).max(1);
     let growth = html! {
@@ -155,6 +158,7 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
             tr { td { (sample.seconds) " s" } td { (sample.seen) } td { (sample.struck) } }
         }
     };
+
     Some(html! {
         h3 { "Injection points" }
         p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " injection points that the nodes reached." }
@@ -192,11 +196,13 @@ fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
             }
         }
     };
+
     let classes = html! {
         @for (class, count) in &page.fault_coverage {
             (count_row(class, &[count.injected, count.effective, count.healed, count.overlapped]))
         }
     };
+
     html! {
         details {
             summary { "Every fault and its effect" }

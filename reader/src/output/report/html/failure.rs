@@ -26,6 +26,7 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
     };
     let exhibits = exhibits::stored(&page.checks);
     let has_drawing = page.violations.first().is_some_and(|first| !first.operations.is_empty());
+
     html! {
         section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
             p class="run" { (badge(page.verdict)) " " (printable(&run_line(page))) }
@@ -166,10 +167,12 @@ pub(super) fn others(page: &Page) -> Markup {
             (Some(culprit), Some(contradicted)) => seen_conflicts.insert((culprit, contradicted)),
             _ => true,
         };
+        // The first violation is already on the first screen.
         if is_new && number > 0 {
             others.push((number, violation));
         }
     }
+
     html! {
         @if !others.is_empty() {
             section id="others" {
@@ -194,6 +197,7 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
         |title: &str| html! { @if number == 0 { h2 { (title) } } @else { h3 { (title) } } };
     let heads = ["client", "operation", "from", "to", "state after it"];
     let rows = violation.operations.iter().zip(&violation.drawing.bars);
+
     html! {
         div class="proof" {
             @if !violation.operations.is_empty() {

@@ -18,6 +18,7 @@ pub(super) fn section(checks: &[Check]) -> Markup {
     let Some(check) = checks.iter().find(|check| check.is(CheckName::Raft)) else {
         return html! {};
     };
+
     let proofs = check.get(PROOFS).unwrap_or_default();
     let suspicions = check.get(SUSPICIONS).unwrap_or_default();
     let rows = html! {
@@ -32,6 +33,7 @@ pub(super) fn section(checks: &[Check]) -> Markup {
             tr { td { (rule.promise()) } td { (thousands(coverage.messages)) } td { (printable(&result)) } }
         }
     };
+
     html! {
         section id="raft" {
             h2 { "Raft" }
@@ -50,10 +52,12 @@ pub(super) fn section(checks: &[Check]) -> Markup {
 fn drawing(proof: &RaftProof) -> Markup {
     let ends = proof.steps.iter().flat_map(|step| [Some(step.from), step.to]).flatten();
     let nodes = Vec::from_iter(BTreeSet::from_iter(ends));
+    // The middle of a node's lane.
     let x =
         |node: NodeId| nodes.iter().take_while(|other| **other != node).count() * LANE + LANE / 2;
     let width = nodes.len() * LANE;
     let y = ROW / 2;
+
     html! {
         figure class="raft-proof" {
             h3 { (printable(&proof.headline)) }
@@ -70,9 +74,11 @@ fn drawing(proof: &RaftProof) -> Markup {
                         @for node in &nodes { path class="lane" d={ "M" (x(*node)) " 0v" (ROW) } {} }
                         @match step.to {
                             Some(to) => {
+                                // A line to the receiver, and an arrowhead whose two strokes point back at the sender.
                                 @let back = if x(to) > x(step.from) { -7 } else { 7 };
                                 path d={ "M" (x(step.from)) " " (y) "H" (x(to)) "m" (back) " -5L" (x(to)) " " (y) "l" (back) " 5" } {}
                             }
+                            // A step without a receiver is a cross on the lane of its node.
                             None => path d={ "M" (x(step.from) - 5) " " (y - 5) "l10 10m0 -10l-10 10" } {},
                         }
                     }

@@ -300,15 +300,18 @@ fn window_lines(
     let mut rows = Vec::new();
     let mut ranks = Vec::new();
     let mut budget = WINDOW_BYTES;
+
     for (done, (name, scan)) in scans.iter().enumerate() {
         let is_concerned =
             scene.nodes.is_empty() || scene.nodes.iter().any(|node| node.to_string() == *name);
-        // Each shape offers its first line and its last by the scene's end, then those nearest to the failure.
+
+        // Prefer the first line of each shape and its last one within the scene, then the lines nearest the failure.
         let mut lines = scan.window();
         let ends = first_and_last_lines(&lines, scene.until);
         let is_first_or_last = |shaped: &ShapedLine| ends.contains(&shaped.line.number);
         let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
         lines.sort_by_key(|shaped| (!is_first_or_last(shaped), distance(shaped.line.time)));
+
         for (shaped, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
             let in_this_log = scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
             let is_routine = in_this_log.in_window > ROUTINE_COUNT && !is_first_or_last(shaped);
@@ -327,6 +330,7 @@ fn window_lines(
             rows.push(row);
         }
     }
+
     ranks.sort_unstable();
     for rank in ranks.into_iter().take(OPEN_LINES) {
         rows[rank.position].is_folded = false;

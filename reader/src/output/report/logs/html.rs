@@ -41,6 +41,7 @@ impl Excerpt {
         // Rows with a kind are events of the harness, not lines of a log.
         let embedded = self.window.iter().filter(|row| row.kind.is_none()).count() as u64;
         let omitted = logged - embedded + self.omitted_events;
+
         html! {
             p class="note" {
                 "From " (seconds(*window.start())) " s to " (seconds(*window.end())) " s. "

@@ -72,6 +72,7 @@ impl LogScan {
     fn add(&mut self, line: &LogLine, time: Nanos, scene: Option<&Scene>) {
         let shape = shape(&line.bytes);
         let kept = || ShapedLine { line: line.clone(), shape };
+
         // Beyond the limit, a new shape gets a count that is thrown away.
         let mut uncounted = ShapeCount::default();
         let count = if self.shapes.len() < SHAPE_LIMIT {
@@ -80,10 +81,12 @@ impl LogScan {
             self.has_uncounted_shapes = true;
             self.shapes.get_mut(&shape).unwrap_or(&mut uncounted)
         };
+
         count.in_run += 1;
         if count.in_run <= KEPT_PER_SHAPE && self.firsts.len() < KEPT_LINES {
             self.firsts.push(kept());
         }
+
         if let Some(scene) = scene
             && time < *super::window(scene).start()
         {
@@ -101,6 +104,7 @@ impl LogScan {
                 push_bounded(&mut self.window_lasts, kept(), KEPT_LINES);
             }
         }
+
         self.add_to_spread(line, shape);
         self.stamped_lines += 1;
     }

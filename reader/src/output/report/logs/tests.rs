@@ -74,8 +74,11 @@ fn unusual_lines_are_marked_and_routine_lines_are_folded() {
         "n2",
         [(5, "follows 1".to_owned()), (6, "tick 6".to_owned())].into_iter().chain(ticks),
     );
+
     let page = render(&run);
     let section = section(&page);
+
+    // These parts must appear in this order.
     let mut rest = section;
     for part in
         ["<i>fault</i> partition", "★ loses 3 entries", "<span>follows 2", "<i>FAILURE</i> n1 "]
@@ -83,6 +86,7 @@ fn unusual_lines_are_marked_and_routine_lines_are_folded() {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("{part} in {section}")).1;
     }
     assert!(section.contains("ok: write 9002") && !section.contains("stops"), "{section}");
+
     let is_folded = |text| {
         let before = section.split_once(text).unwrap().0;
         before.rfind("<details>") > before.rfind("</details>")
@@ -125,6 +129,7 @@ fn a_flood_keeps_the_page_small_and_hides_no_other_line() {
         };
         write_log(&run, node, (0..4_000).map(line));
     }
+
     let page = render(&run);
     assert!(page.len() < 1_000_000 && !page.contains("<img") && !page.contains('\x1b'));
     assert_eq!(page.matches("the needle").count(), 4, "in the window and in the sample");
@@ -150,6 +155,7 @@ fn only_a_leading_timestamp_is_removed() {
         ("2026-01-31T14:05:09.339Z info  votes", "info  votes"),
         ("[7] 2026/01/31 14:05:09.339 [INF] ready", "[7] [INF] ready"),
         ("7:M 31 Jan 2026 14:05:09.339 * ready", "7:M * ready"),
+        // This time is a part of the message.
         ("expires 2026-01-31 14:05:09 at last", "expires 2026-01-31 14:05:09 at last"),
     ] {
         assert_eq!(without_timestamp(line), rest);

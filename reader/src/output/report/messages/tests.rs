@@ -61,6 +61,7 @@ fn messages_get_only_the_fates_that_were_observed() {
         (311, Step::Delivered, 2, "twin"),
         (600, Sent, 2, "in the gap"),
     ];
+
     let (window, messages) = window(&steps, &[(2, 500 * MS, 700 * MS)]);
     let fates: Vec<_> = messages
         .iter()
@@ -68,15 +69,20 @@ fn messages_get_only_the_fates_that_were_observed() {
             (message.fate, message.ended.0 / MS, message.held.is_some(), message.is_unsure)
         })
         .collect();
+    // Each row has the fate, its time, whether a fault held the message, and whether the pairing is unsure.
     let expected = [
         (Delivered, 11, false, false),
+        // `yes` never arrived before the records ended.
         (Missing, 30_000, false, false),
         (Delivered, 201, true, false),
         (Dropped, 140, true, false),
+        // Two equal messages had one delivery, which may belong to either.
         (Missing, 500, false, true),
         (Delivered, 311, false, true),
+        // The receiver has no records of that time.
         (Unobserved, 600, false, false),
     ];
+
     assert_eq!(fates, expected);
     assert_eq!(messages[1].content.values, ["69"], "an answer confirms the values of its request");
     assert_eq!(window.notes[0], "The record of n2 lacks the time from 0.500 s to 0.700 s.");
@@ -87,8 +93,11 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
     let long = format!("{} 69 end", "other 1 ".repeat(100));
     let mut steps = vec![(0, Step::Sent, 2, &*long)];
     steps.extend((1..=20_000).map(|time| (time, Step::Sent, 2, "noise")));
+
     let (window, messages) = window(&steps, &[]);
+    // The first message has the value 69, so it is kept, and shortened around that value.
     assert!(messages.len() < 6_000 && messages[0].content.text.ends_with("1  69 end"));
+    // The other messages that are kept are the latest.
     assert!(messages[0].content.text.len() < 160 && messages[1].sent.0 > 14_000 * MS);
     let counted: u64 = messages.iter().map(|message| 1 + message.skipped).sum();
     assert_eq!((counted, window.total), (20_001, 20_001));

@@ -66,6 +66,7 @@ pub fn write_window(
     let mut records = Records::default();
     let mut gaps = Vec::new();
     let since_start = |time: u64| time.saturating_sub(recording.origin);
+
     for node in 1..=recording.nodes {
         // `read` calls the closure for each record, and returns the periods that the ring lacks.
         let missing = ring::read(&folder.node_ring(NodeId(node)), |record| {
@@ -78,8 +79,10 @@ pub fn write_window(
             missing.into_iter().map(|(from, to)| (node, since_start(from), since_start(to))),
         );
     }
+
     let end = recording.now.0.min(*searched.end());
     let (window, messages) = cut(records, &gaps, end, recording, focus);
+
     let mut text = format!("{}\n", json!(window));
     for message in &messages {
         text += &format!("{}\n", json!(message));
@@ -174,6 +177,7 @@ pub(super) fn cut(
     let mut messages = decode(&sent, gaps, end, recording, focus);
     choice::connect_answers(&mut messages);
     let messages = choice::choose(messages, &focus.values, &focus.anchors);
+
     let mut notes = notes(focus, gaps, sent.len(), messages.len());
     notes.extend(recording.names.map(|names| format!("Lanes have the report's names: {names}.")));
     let window = Window {
@@ -207,6 +211,7 @@ fn decode(
             skipped += 1;
             continue;
         }
+
         let mut content = (recording.describe)(&message.content);
         choice::shorten(&mut content, &focus.values);
         let (fate, ended) = message.end.unwrap_or_else(|| absence(message, gaps, end));
@@ -263,6 +268,7 @@ fn notes(focus: &Focus, gaps: &[(u16, u64, u64)], total: usize, kept: usize) -> 
         let to = seconds(*to.min(&focus.to()));
         notes.push(format!("The record of n{node} lacks the time from {from} to {to}."));
     }
+
     if !notes.is_empty() {
         notes.push(
             "The record does not cover the whole failure: only the beginning and the end of a long \
@@ -270,6 +276,7 @@ fn notes(focus: &Focus, gaps: &[(u16, u64, u64)], total: usize, kept: usize) -> 
                 .to_owned(),
         );
     }
+
     let period = format!("from {} to {}", seconds(focus.from), seconds(focus.to()));
     notes.push(match total {
         0 => format!("No message between nodes was recorded {period}."),

@@ -57,6 +57,7 @@ fn golden_frames() {
     ] {
         text += &format!("# {title}\n{}\n\n", frame(&cluster, columns, rows, false).join("\n"));
     }
+
     assert_snapshot("live_view", &text);
 }
 

@@ -21,6 +21,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if classes.verdict == Verdict::Unknown && promises::quiet_until(statements).is_some() {
         classes.hints.insert(0, promises::QUIET_HINT.to_owned());
     }
+
     // A lack that explains others comes before them.
     let mut parts = Vec::from_iter(outsiders(facts));
     parts.extend(moments::missed(plan, receipts));
@@ -28,9 +29,12 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let failover = failover::part(watched, plan, receipts);
     let upgrades = upgrades::part(facts, plan, receipts);
     let repeats = super::repeats::part(facts.observations);
+
+    // If the run lacks nothing but some classes, record which it tested, so that a series can add them up.
     let tests = ClassTests::new(plan, &conditions, is_valid(&failover));
     let lacks_at_most_classes = parts.iter().chain([&upgrades]).chain(&repeats).all(is_valid)
         && (is_valid(&classes) || passes_with(&tests.tested, evidence, plan));
+
     parts.push(classes);
     parts.push(super::classes::part(plan, &conditions));
     parts.extend(failover::unprobed_leaders(watched, plan));
@@ -39,10 +43,12 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if plan.pacing.strikes_moments {
         parts.extend(evidence.further.moments.as_ref().map(moments::struck));
     }
+
     let mut check = combine(parts);
     if lacks_at_most_classes && (is_valid(&check) || !tests.missing.is_empty()) {
         check.set(CLASS_TESTS, tests);
     }
+
     if receipts.iter().any(faults::PowerLoss::found_all_synced) {
         check.set(fact::ALL_SYNCED, true);
     }

@@ -144,9 +144,12 @@ impl<'a> Conditions<'a> {
         let extent = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
         let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
         let forever = Nanos(u64::MAX);
+
         if self.facts.history.header.workload == api::NAME && !writes.is_exposed_at(*start) {
             return Some(format!("no object was compared across the last {class}{extent}"));
         }
+
+        // Data can be seen to survive only if it was written before the fault and read after it.
         if condition == Condition::Survivor {
             if !writes.has_write(Nanos(0), *start) {
                 return Some(format!(
@@ -164,11 +167,13 @@ impl<'a> Conditions<'a> {
                 "no node synced a file in {{data}} before the last {class}, so the writes lie elsewhere or survived by chance"
             ));
         }
+
         if !writes.has_write(Nanos(0), end.unwrap_or(forever)) {
             return Some(format!(
                 "no write of the workload was acknowledged before the last {class} ended"
             ));
         }
+
         let overlaps = |operation: &Operation| {
             fault.overlaps(operation.invoked, completed(operation).unwrap_or(forever))
         };

@@ -61,12 +61,14 @@ fn had_its_turn(
         if fault.ineffective.is_none() {
             return true;
         }
+
         let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
         let is_in_overtime = is_late && are_awaited(plan);
         let was_hindered = plan.pacing.explores && !had_a_chance(fault, injections);
         if is_in_overtime || was_hindered {
             continue;
         }
+
         if fault.command_failure.is_some() {
             return true;
         }
@@ -96,6 +98,7 @@ pub(in crate::verdicts) fn part(
     if facts.count_leader_changes().is_none() {
         check.set(LEADERS_OBSERVED, false);
     }
+
     let mut times: Vec<Duration> = receipts.iter().filter_map(Receipt::failover).collect();
     times.sort_unstable();
     let median = times.get(times.len() / 2).copied();
@@ -103,6 +106,7 @@ pub(in crate::verdicts) fn part(
         check.facts.insert("failovers".to_owned(), times.len().into());
         check.facts.insert("failover_ms".to_owned(), (median.as_millis() as u64).into());
     }
+
     let changes = facts.leader_changes();
     if plan.pacing.is_leaderless {
         let warning = "the leader changed, although the system states that it has no failover; \
@@ -112,8 +116,10 @@ pub(in crate::verdicts) fn part(
         }
         return check;
     }
+
     warn_of_one_leader(&mut check, facts);
     let Some(longest) = partitions(facts).map(length).max() else { return check };
+
     let failover_time = plan.pacing.failover.or(median);
     let has_failovers =
         failover_time.is_some() || (plan.pacing.scales_rounds && !changes.is_empty());
@@ -252,21 +258,27 @@ mod tests {
         let brief = receipt(1, "partition", 2, None);
         let killed = receipt(2, "kill", 9, Some(4000));
         for (stated, receipts, verdict, part) in [
+            // The partition of 2 s is shorter than the stated failover.
             (
                 Some(5),
                 vec![brief.clone()],
                 Verdict::Unknown,
                 "no partition outlasted a failover of 5",
             ),
+            // The kill showed a failover of 4 s.
             (None, vec![brief.clone(), killed.clone()], Verdict::Unknown, "a failover of 4"),
+            // The partition outlasts the stated failover.
             (Some(5), vec![receipt(1, "partition", 6, None)], Verdict::Valid, "faults"),
+            // A failover happened within the partition.
             (
                 Some(5),
                 vec![receipt(1, "partition", 2, Some(1500))],
                 Verdict::Valid,
                 "median failover time 1.5",
             ),
+            // There was no partition.
             (Some(5), vec![killed], Verdict::Valid, "faults"),
+            // No failover is stated or seen.
             (None, vec![brief], Verdict::Valid, "faults"),
         ] {
             let check = judged(stated, &receipts);
@@ -288,6 +300,7 @@ mod tests {
             let check = judged_with(pacing, leaders, &receipts);
             (check.verdict, check.warnings.len())
         };
+
         assert_eq!(judged(false, &leaders[..1]), (Verdict::Valid, 1));
         assert_eq!(judged(true, &leaders[..1]), (Verdict::Valid, 0));
         assert_eq!(judged(false, &leaders), (Verdict::Unknown, 0));
@@ -309,6 +322,7 @@ mod tests {
             receipt(2, "slow", 0, None),
             receipt(3, "slow", 0, None),
         ];
+
         let omitted = |may_omit, receipts: &[Receipt]| {
             let plan = plan(Pacing { may_omit, ..Pacing::default() });
             required_classes(&plan, &injections(receipts, &[]), &[])[1].join(" ")
@@ -317,6 +331,7 @@ mod tests {
         assert_eq!(omitted(true, &receipts[..2]), "kill slow");
         assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
         assert_eq!(omitted(false, &receipts), "");
+
         let exploring = plan(Pacing { may_omit: true, explores: true, ..Pacing::default() });
         let overlapping = injections(&receipts, &[]);
         assert_eq!(required_classes(&exploring, &overlapping, &[])[1], ["kill", "slow"]);

@@ -64,6 +64,7 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
+
     let work = counted(coverage.ok_during_faults, "operation") + " succeeded during faults";
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
@@ -76,6 +77,7 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
     {
         check.hints.push(advice::MORE_WORK.to_owned());
     }
+
     let has_ended_early =
         !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
     check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
@@ -264,16 +266,19 @@ pub(super) fn stalled_rounds(
             (last_heal, longest_round + USUAL_WAIT)
         }
     };
+
     let work_start = facts.phase(Phase::Work)?;
     let work_end = facts.phase(Phase::Heal)?;
     let active_time = time_between(work_start, waiting_since);
     let idle_time = time_between(waiting_since, work_end);
     let is_mostly_idle = idle_time > active_time.max(usual_wait);
+
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
         facts.phase(Phase::Settle).is_some() && time_between(work_start, work_end) < planned;
     // `retest` may also end the work early, and by chance just after a heal. A stall takes time to notice.
     let has_given_up = has_ended_early && idle_time >= recovery_limit.min(USUAL_WAIT);
+
     let healed = waiting_since.as_seconds();
     let text = format!(
         "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
@@ -439,12 +444,14 @@ fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
         sum.snapshots_installed += counters.snapshots_installed;
         sum.leaderless_elections += counters.leaderless_elections;
     };
+
     for observation in facts.observations {
         match &observation.what {
             Observed::Status { node, counters: Some(counters), .. } => {
                 any = true;
                 nodes.insert(*node, *counters);
             }
+            // The process is gone, so its last counters are final.
             Observed::Ready { node } | Observed::Exit { node, .. } => {
                 if let Some(counters) = nodes.remove(node) {
                     add(counters);
@@ -453,6 +460,7 @@ fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
             _ => {}
         }
     }
+
     nodes.into_values().for_each(add);
     any.then_some(sum)
 }

@@ -132,9 +132,11 @@ mod tests {
             answer.lost.iter_mut().for_each(|lost| lost.bytes = bytes);
             json!({ "node": node, "answer": answer })
         };
+
         let first =
             loss(json!([disk("n1", 9, 0), disk("n2", 9, 1), disk("n3", 0, 0), disk("n4", 9, 0)]));
         let warning = never_synced(&[first, loss(json!([disk("n4", 9, 1)]))]).unwrap();
+        // n2 synced, n3 wrote nothing, and n4 synced before the second loss.
         assert!(warning.starts_with("n1 wrote data but made no sync"), "{warning}");
         assert_eq!(never_synced(&[loss(json!([disk("n1", 9, 1)]))]), None);
     }

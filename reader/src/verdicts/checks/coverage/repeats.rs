@@ -30,6 +30,7 @@ mod tests {
 
     #[test]
     fn a_claim_without_a_repeat_is_untested() {
+        // One answered repeat is enough to test the claim.
         for (answered, verdict) in [(0, Verdict::Unknown), (1, Verdict::Valid)] {
             let what =
                 Observed::Repeats { counts: RepeatCounts { answered, ..Default::default() } };

@@ -74,12 +74,19 @@ fn every_class_has_the_condition_that_the_manual_gives_it() {
             Condition::Overlap => ("open during the fault", [true, true, false, false]),
             Condition::Survivor => ("still showed it", [true, false, true, false]),
         };
+
         let is_row = |row: &str| row.contains(&format!("`{class}`")) && row.contains(words);
         assert!(manual.lines().any(is_row), "{class}: {words}");
+
+        // The fault begins at 20. Each history has a flag in `expected`.
         let passes = [
+            // A write before the fault, and a read during it.
             "15 write 1; 25 read 1",
+            // A write only during the fault.
             "25 write 1",
+            // A write before the fault, and nothing during it.
             "15 write 1",
+            // The first write of the work comes after the fault.
             "5 write 2; 25 read 2; 35 write 1",
         ]
         .map(|first| {
@@ -94,21 +101,32 @@ fn every_class_has_the_condition_that_the_manual_gives_it() {
 #[test]
 fn an_outage_needs_a_write_of_the_work_that_is_read_after_it() {
     for (workload, operations, is_tested) in [
+        // The power fails at 20. A compare-and-set also reads the value that it expects.
         ("kv", "15 write 1; 90 read 1", true),
         ("kv", "15 write 1; 40 cas [1,2]; 90 read 2", true),
+        // The write precedes the work.
         ("kv", "5 write 1; 15 read 1; 90 read 1", false),
+        // The value is overwritten before a later read shows it.
         ("kv", "15 write 1; 16 read 1; 40 write 2; 90 read 2", false),
+        // A store that lost everything would give the same answer.
         ("kv", "15 write 1; 16 delete null; 90 read null", false),
+        // The value may come from the second write.
         ("register", "15 write 1; 40 write 1; 90 read 1", false),
         ("queue", "15 enqueue 1; 90 drain [1]", true),
+        // The queue was empty when the power failed.
         ("queue", "15 enqueue 1; 16 dequeue 1; 40 enqueue 2; 90 drain [2]", false),
+        // The sum includes the earlier add.
         ("counter", "15 add 1; 40 add 1; 90 read 2", true),
+        // Nothing was written before the fault.
         ("g-set", "15 read []; 40 add 1; 90 read [1]", false),
         ("kafka", "15 poll {}; 40 send 1; 90 poll {}", false),
+        // A node that forgot its state could repeat an id.
         ("unique-ids", "15 generate 1; 90 generate 2", true),
         ("append", r#"15 txn [["append",1,1]]; 90 txn [["r",1,[1]]]"#, true),
+        // The only write follows the fault.
         ("append", r#"15 txn [["r",1,[]]]; 90 txn [["append",1,1],["r",1,[1]]]"#, false),
         ("rw-register", r#"15 txn [["w",1,1]]; 90 txn [["r",1,1]]"#, true),
+        // The transaction reads its own write.
         ("rw-register", r#"15 txn [["w",1,1]]; 90 txn [["w",1,2],["r",1,2]]"#, false),
     ] {
         let check = judge(workload, operations, &[fault("power-loss", 3, 20)]);
@@ -124,8 +142,10 @@ fn a_run_in_progress_counts_on_its_final_reads_only_for_what_cannot_be_overwritt
     let what = Observed::Phase { phase: Phase::Work };
     let observations = &[Observation { time: Nanos(10), what }];
     for (workload, operations, is_tested) in [
+        // A register may be overwritten before the final reads.
         ("kv", "15 write 1", false),
         ("kv", "15 write 1; 40 read 1", true),
+        // The final drain will show the item, unless it has left the queue.
         ("queue", "15 enqueue 1", true),
         ("queue", "15 enqueue 1; 16 dequeue 1", false),
         ("g-set", "15 add 1", true),
@@ -151,9 +171,13 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
     let rolling = Receipt { how: json!({ "kind": "rolling" }), ..fault("crash", 3, 20) };
     for (receipts, tested, verdict) in [
         (vec![fault("kill", 3, 20)], "crash", Verdict::Valid),
+        // The other nodes keep the data.
         (vec![fault("power-loss", 1, 20)], "untested", Verdict::Valid),
+        // No process ends.
         (vec![fault("slow", 3, 20)], "untested", Verdict::Valid),
+        // The nodes are never down together.
         (vec![rolling.clone()], "untested", Verdict::Valid),
+        // No write preceded the kill of all nodes.
         (vec![fault("kill", 3, 1), fault("kill", 1, 20)], "untested", Verdict::Unknown),
     ] {
         let check = judge("kv", "15 write 1; 25 read 1; 90 read 1", &receipts);
@@ -164,6 +188,7 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
     {
         assert_eq!(judge("kv", "15 write 1; 90 read 1", &[receipt]).verdict, verdict);
     }
+
     let bank = judge("bank", "15 transfer {}; 90 read []", &[fault("power-loss", 3, 20)]);
     assert_eq!((&bank.facts["durability"], bank.verdict), (&json!("untested"), Verdict::Valid));
 }
@@ -189,6 +214,7 @@ fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
 fn a_downgrade_needs_a_write_of_the_new_variant() {
     let back = Receipt { how: json!({ "back": true }), ..fault("upgrade", 1, 50) };
     let receipts = [fault("upgrade", 1, 20), back];
+    // The node has the new variant only between the faults at 20 and at 50.
     for (time, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
         let operations = format!("15 write 1; 25 read 1; {time} write 2; 90 read 2");
         assert_eq!(judge("kv", &operations, &receipts).verdict, verdict);
@@ -204,11 +230,16 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
     let mut plan = plan(&receipts);
     let history = history("kv", "15 write 1; 25 read 1; 90 read 1");
     plan.pacing.may_omit = true;
+
     let check = judge_plan(&plan, &history, &receipts[..2]);
     assert!(check.verdict == Verdict::Unknown && check.message.contains(failure), "{check:?}");
     assert!(!check.hints.concat().contains("--time"), "{check:?}");
+
     let check = judge_plan(&plan, &history, &receipts);
+    // The second `compact` worked, so the failure is only a warning.
     assert!(check.verdict == Verdict::Valid && check.warnings.concat().contains(failure));
+
+    // A kill of the same node explains the failed command.
     let interrupted = [receipts[1].clone(), fault("kill", 1, 45)];
     assert_eq!(injections(&interrupted, &[])[0].command_failure, None);
 }
@@ -259,13 +290,16 @@ fn a_state_is_named_in_one_line_until_it_is_reached() {
         assert!(lines.iter().all(|line| line.len() <= 66), "{lines:?}");
         codes.join(" ")
     };
+
     log.catalog = serde_json::from_value(json!({ "before sync wal": { "seen": 1 } })).unwrap();
     assert_eq!(codes(&coverage, &log), "rotation membership moments");
+
     for class in ["partition", "wipe"] {
         coverage.faults.entry(class.to_owned()).or_default().effective = 1;
     }
     let struck = json!({ "before remove wal": { "seen": 1, "states": 1 } });
     log.catalog = serde_json::from_value(struck).unwrap();
+    // Only a count of zero proves that no snapshot was installed.
     for (installed, expected) in [(None, ""), (Some(0), "catch-up"), (Some(14), "")] {
         coverage.snapshots_installed = installed;
         assert_eq!(codes(&coverage, &log), expected);
@@ -301,6 +335,7 @@ fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
     let mut plan = plan(&receipts);
     plan.rounds = vec![faults::Round { name: "slow".to_owned(), schedule: Default::default() }];
     plan.pacing.may_omit = true;
+    // The attempts at 40 and 60 count against the class only within the planned time.
     for (nanos, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
         plan.time = std::time::Duration::from_nanos(nanos);
         plan.pacing.min_time = Some(plan.time);
@@ -325,6 +360,7 @@ fn an_untested_class_is_missing_only_if_it_was_named_and_nothing_else_is_lacking
         let check = super::check(&Evidence { plan: Some(&plan), receipts, ..Evidence::of(facts) });
         Some(check?.get(super::classes::CLASS_TESTS)?.missing)
     };
+
     let complete = history("kv", "15 write 1; 25 read 1; 90 read 1");
     assert_eq!(missing(&complete).unwrap(), ["flap"]);
     assert_eq!(missing(&history("kv", "15 write 1; 25 read 1; 70 read 1")), None, "no final read");

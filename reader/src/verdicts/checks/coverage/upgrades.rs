@@ -46,10 +46,12 @@ pub(in crate::verdicts) fn part(
     if plan.upgrade.is_none() {
         return check;
     }
+
     let changes = changes(receipts);
     let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
     let mixed_seconds = mixed_seconds(plan, &changes, end);
     check.facts.insert("mixed_versions_seconds".to_owned(), mixed_seconds.into());
+
     let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
     let upgraded = changes.iter().filter(|change| change.is_upgraded).map(|change| change.node);
     note_missing_nodes(&mut check, plan, &upgraded.collect(), "upgraded");
@@ -58,6 +60,7 @@ pub(in crate::verdicts) fn part(
             changes.iter().filter(|change| !change.is_upgraded).map(|change| change.node);
         note_missing_nodes(&mut check, plan, &downgraded.collect(), "downgraded");
     }
+
     if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
         check.message = format!("{mixed_seconds:.1} s of mixed versions");
     }

@@ -37,6 +37,7 @@ impl<'a> WriteTrace<'a> {
         let mut trace = Self::default();
         let work = facts.phase(Phase::Work);
         let is_working = work.is_some() && facts.phase(Phase::FinalReads).is_none();
+
         if facts.history.header.workload == api::NAME {
             // Only a compared object shows that a request has written. The final reads will compare it again.
             for (written, read) in api::compared_periods(facts.history) {
@@ -46,6 +47,8 @@ impl<'a> WriteTrace<'a> {
             trace.acknowledged.sort_unstable();
             return trace;
         }
+
+        // Only faults are judged by these periods, so a run without faults skips the work.
         let operations =
             if facts.injections.is_empty() { &[][..] } else { &facts.history.operations[..] };
         for operation in operations.iter().filter(|operation| Some(operation.invoked) >= work) {
@@ -56,6 +59,7 @@ impl<'a> WriteTrace<'a> {
                 trace.add(operation, value, *time, properties);
             }
         }
+
         // The final reads of a run in progress will drain the queues. A register may be overwritten before they come.
         if is_working {
             trace.exposed.extend(trace.queued.values().map(|written| (*written, FOREVER)));
@@ -63,6 +67,7 @@ impl<'a> WriteTrace<'a> {
         if is_refuted || (is_working && trace.values.is_empty()) {
             trace.last_whole_read = Some(FOREVER);
         }
+
         trace.acknowledged.sort_unstable();
         // A read that depends on the whole state exposes every write before it.
         if let Some(&first_write) = trace.acknowledged.first()
@@ -97,6 +102,7 @@ impl<'a> WriteTrace<'a> {
         let invoked = operation.invoked;
         let register: Slot<'a> = (key, &Value::Null);
         let items = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
+
         match (properties.object, operation.f.as_str()) {
             (Object::Register, "read") => self.read(register, answer, invoked),
             (Object::Register, "cas") => {
@@ -124,6 +130,7 @@ impl<'a> WriteTrace<'a> {
                 }
             }
             (_, f) => {
+                // For any other object, assume that a function both writes and reads, unless the workload denies it.
                 let is_read_only =
                     properties.reads.contains(&f) || properties.subscriptions.contains(&f);
                 if !is_read_only {

@@ -46,16 +46,21 @@ fn a_limit_excuses_only_later_failures_that_it_can_cause() {
     let history = history();
     let disk = |limitation, node, seconds| Some(note(Limit::Disk(limitation), node, seconds));
     let of_run = |limit| Some(LimitNote::of_run(limit, ""));
+    // n1 exits at 5 s. The flags say whether its crash, and whether wrong data, are excused.
     for (note, line, expected) in [
+        // A full disk can cause anything, on any node.
         (disk(Limitation::NoSpace, 2, 4), "", [true, true]),
+        // An unsupported call explains only a later crash of the same node.
         (disk(Limitation::Ioctl, 1, 4), "", [true, false]),
         (disk(Limitation::Ioctl, 1, 9), "", [false, false]),
         (disk(Limitation::Ioctl, 2, 4), "", [false, false]),
+        // This limit excuses a crash only if the log names its error.
         (disk(Limitation::UnknownRange, 1, 4), "", [false, false]),
         (disk(Limitation::UnknownRange, 1, 4), "Operation not supported", [true, false]),
         (None, "Operation not supported", [false, false]),
         (None, "Invalid cross-device link", [true, false]),
         (of_run(Limit::MissingFile), "", [true, false]),
+        // Emulation explains an illegal instruction, and no other signal.
         (of_run(Limit::Emulated), "SIGILL", [true, true]),
         (of_run(Limit::Emulated), "SIGSEGV", [false, false]),
         (None, "SIGILL", [false, false]),
@@ -75,11 +80,13 @@ fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
     let history = history();
     let range = Limit::Disk(Limitation::UnknownRange);
     for (note, class, verdict, durability) in [
+        // The limit must concern the fault's class and node, and must not come after the fault.
         (note(range, 1, 4), "power-loss", Verdict::Unknown, "crash"),
         (note(range, 1, 9), "power-loss", Verdict::Valid, "power-loss"),
         (note(range, 2, 4), "power-loss", Verdict::Valid, "power-loss"),
         (note(range, 1, 4), "disk-slow", Verdict::Valid, "power-loss"),
         (note(Limit::OutsideData, 1, 6), "power-loss", Verdict::Unknown, "crash"),
+        // Traffic through a Unix socket bypasses a partition, but not a kill.
         (note(Limit::UnixSocket, 1, 0), "partition", Verdict::Unknown, "power-loss"),
         (note(Limit::UnixSocket, 1, 0), "kill", Verdict::Valid, "power-loss"),
     ] {
@@ -108,6 +115,7 @@ fn only_an_error_from_missing_files_excuses_a_crash() {
 fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
     let history = history();
     let observations = &[exit(ExitCause::Unexplained, "")];
+    // Only a drift of the crashed node, which began before the crash, excuses it.
     for (node, began, expected) in [(1, 4, true), (1, 6, false), (2, 4, false)] {
         let fixed_timers = vec![NodeId(node)];
         let injections = &[Injection { fixed_timers, began: at(began), ..fault("clock") }];
@@ -132,11 +140,13 @@ fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
 #[test]
 fn a_mention_of_an_illegal_instruction_is_no_report() {
     for (line, expected) in [
+        // A shell, Go, the JVM and Python report the signal.
         ("Illegal instruction", true),
         ("start.sh: line 3:  71 Illegal instruction  ./server", true),
         ("SIGILL: illegal instruction", true),
         ("#  SIGILL (0x4) at pc=0x7f01", true),
         ("Command 'server' died with <Signals.SIGILL: 4>.", true),
+        // These lines only mention it, or are about another signal.
         ("installed handlers for SIGSEGV, SIGILL and SIGBUS", false),
         ("handling SIGILL (Illegal instruction)", false),
         ("killed by SIGTERM", false),
@@ -153,6 +163,7 @@ fn a_removed_wal_segment_is_found_in_the_logs() {
     std::fs::create_dir_all(folder.node(NodeId(2))).unwrap();
     let evidence = Evidence { folder: Some(&folder), ..Evidence::of(Facts::of(&history)) };
     let check = Check::of(CheckName::Recovery, Verdict::Invalid, "");
+
     for (line, expected) in [
         ("ERROR:  requested WAL segment 0001 has already been removed\n", true),
         ("LOG:  invalid contrecord length 7\n", false),

@@ -63,10 +63,12 @@ fn unanswered(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String
             errors.push(error(call));
         }
     }
+
     let count = errors.len();
     if count < LEAST_UNANSWERED || count * CALLS_PER_UNANSWERED < all {
         return None;
     }
+
     let timeouts = errors.iter().filter(|error| is_timeout(error)).count();
     Some(match errors.iter().find(|error| !is_timeout(error)) {
         Some(other) if timeouts < LEAST_UNANSWERED => format!(

@@ -62,6 +62,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
     let weakness = weakness(facts, &work, &power.never_ok);
+
     let (verdict, message) = if unmatched > 0 {
         (Verdict::Unknown, format!("{unmatched} answers did not match their requests"))
     } else if let Some(weakness) = &weakness {
@@ -69,6 +70,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     } else {
         (Verdict::Valid, valid_message(facts, &power, reads_across_leader_change))
     };
+
     let mut check = Check::of(CheckName::Power, verdict, message)
         .fact("concurrency_max", power.concurrency.max)
         .fact("concurrency_mean", power.concurrency.mean)
@@ -80,6 +82,8 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     if let Some(cas) = &power.cas {
         check = check.fact("cas_success_rate", cas.success_rate);
     }
+
+    // Show the errors of the operations that make the run weak, or else those of the whole work.
     let (operations, what) = match &weakness {
         Some(weakness) => (&weakness.operations, weakness.what),
         None => (&work, WORK),
@@ -91,11 +95,13 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         check.warnings.push(text);
         check = check.fact("errors", errors.to_json());
     }
+
     if unmatched == 0
         && let Some(weakness) = weakness
     {
         weakness.add_hint(&mut check, errors.failed());
     }
+
     check.warnings.extend(functions::warnings(facts, &work));
     if !has_ended_before_final_reads(facts) {
         for f in &power.never_issued {
@@ -117,6 +123,7 @@ fn valid_message(
         "up to {} operations in progress {scope}, mean {:.1}",
         power.concurrency.max, power.concurrency.mean
     );
+
     if let Some(cas) = &power.cas {
         message.push_str(&format!(
             " · {:.0} % of compare-and-sets succeeded",
@@ -224,6 +231,7 @@ fn failing_functions<'a>(
     let weak_functions = |message: String, operations| {
         Some(Weakness { message, operations, what: "such operations", hint: None })
     };
+
     if !never_ok.is_empty() {
         let failed = facts
             .history
@@ -235,6 +243,7 @@ fn failing_functions<'a>(
             failed.collect(),
         );
     }
+
     let reads = facts.properties().reads;
     let (tried_reads, tried_writes): (Vec<&Operation>, Vec<&Operation>) =
         work.iter().copied().partition(|operation| reads.contains(&operation.f.as_str()));

@@ -79,6 +79,7 @@ fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
         let Some(node) = node else { continue };
+
         // A client that names another node has followed a redirect, whatever that node said.
         let is_error_from_node = facts.own_clients || operation.node != Some(node);
         let is_answered = is_answer(&operation.outcome, is_error_from_node);
@@ -86,6 +87,7 @@ fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
             ever_answered.insert(node);
             ever_answered.extend(operation.node);
         }
+
         // A function that may block in some state need not be answered, except on the keys that test the recovery.
         let is_of_recovery =
             operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
@@ -95,6 +97,7 @@ fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
             *answered_at_end.entry((&operation.f, node)).or_default() |= is_answered;
         }
     }
+
     answered_at_end.retain(|_, is_answered| !*is_answered);
     NodeAnswers { ever_answered, unanswered: answered_at_end.into_keys().collect() }
 }

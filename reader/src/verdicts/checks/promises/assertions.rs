@@ -29,6 +29,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     if by_id.is_empty() && gaps.is_empty() {
         return None;
     }
+
     let mut broken = Vec::new();
     let mut unseen = Vec::new();
     for reports in by_id.values() {
@@ -40,6 +41,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             unseen.push(never_seen(assertion));
         }
     }
+
     broken.sort_by_key(|(statement, _)| statement.time);
     let texts: Vec<String> = broken.iter().map(|(_, assertion)| what_broke(assertion)).collect();
     let check = if let Some(message) = first_of(&texts) {
@@ -58,6 +60,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             summary(by_id.keys().map(|(_, kind)| *kind)),
         )
     };
+
     Some(
         check
             .fact("assertions", by_id.len())

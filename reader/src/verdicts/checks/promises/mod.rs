@@ -67,6 +67,7 @@ fn invalid(
         violation: (position < EXPLAINED).then_some(position),
         ..breach.failure.clone()
     }));
+
     for Breach { statement, headline, reasons, .. } in breaches.into_iter().take(EXPLAINED) {
         let time = statement.time;
         let role = statement.node.and_then(|node| role_sentence(node, time, facts.observations));

@@ -29,6 +29,7 @@ pub(crate) fn has_result(run: &ProgramRun) -> bool {
 /// Judges how the programs ended. Returns `None` if no program ran.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     runs(statements).next()?;
+
     let mut breaches = Vec::new();
     let mut doubts = Vec::new();
     let drivers = runs(statements).filter(|(_, run)| run.role.works()).count();
@@ -49,6 +50,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             }
         }
     }
+
     let failed: Vec<String> = breaches.iter().map(|breach| breach.headline.clone()).collect();
     let check = if let Some(message) = first_of(&failed) {
         invalid(CheckName::Programs, message, breaches, facts).with_symptoms(failed)

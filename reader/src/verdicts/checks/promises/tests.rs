@@ -50,14 +50,18 @@ fn judged(lines: &[Value]) -> Vec<Check> {
 #[test]
 fn each_kind_of_assertion_has_its_verdict() {
     use Verdict::{Invalid, Unknown, Valid};
+    // `None` declares an assertion without evaluating it.
     for (kind, evaluations, expected) in [
         ("always", &[None, Some(true)][..], Valid),
         ("always", &[Some(true), Some(false)], Invalid),
+        // An `always` must be reached at least once.
         ("always", &[None], Unknown),
+        // These two kinds need not be reached.
         ("always-or-unreachable", &[None], Valid),
         ("always-or-unreachable", &[Some(false)], Invalid),
         ("unreachable", &[None], Valid),
         ("unreachable", &[Some(false)], Invalid),
+        // These two kinds must hold once. If they never do, the run has only tested too little.
         ("sometimes", &[Some(false), Some(true)], Valid),
         ("sometimes", &[Some(false)], Unknown),
         ("reachable", &[None], Unknown),
@@ -103,13 +107,17 @@ fn only_a_check_that_fails_accuses_the_system() {
     for (role, ending, expected) in [
         ("eventually", "failed", Invalid),
         ("finally", "failed", Invalid),
+        // A check that did not finish proves nothing.
         ("eventually", "stopped", Unknown),
         ("eventually", "broken", Unknown),
+        // A driver may fail because of a fault, and may be stopped at the end of the work.
         ("serial_driver", "failed", Unknown),
         ("serial_driver", "stopped", Valid),
     ] {
         assert_eq!(judged(&[program(6, role, ending)])[0].verdict, expected, "{role} {ending}");
     }
+
+    // A broken program is excused only while a fault has stopped its own node.
     for (node, second, expected) in [("n2", 6, Valid), ("n1", 6, Unknown), ("n2", 12, Unknown)] {
         let mut killed = program(second, "anytime", "broken");
         killed["node"] = json!(node);

@@ -77,17 +77,21 @@ impl Acknowledgements {
         if answer.matched.is_some() && !std::mem::replace(&mut self.has_match_indexes, true) {
             self.followers.values_mut().for_each(|following| following.acknowledged = None);
         }
+
         // A heartbeat may skip the comparison of logs, and systems disagree on the index before the first entry.
         if count == 0 || previous.index < 1 {
             return;
         }
 
+        // A match index may confirm less than the whole request.
         let acknowledged = match answer.matched {
             None if !self.has_match_indexes => last,
             Some(matched) if matched >= last.index => last,
             Some(matched) if matched >= previous.index => previous,
             _ => return,
         };
+
+        // Keep the highest entry that the follower has acknowledged to its current leader.
         if let Some(following) = self.followers.get_mut(&to)
             && (following.term, following.leader) == (term, Some(from))
             && following.acknowledged.is_none_or(|(known, _)| known < acknowledged)
@@ -126,6 +130,7 @@ impl Acknowledgements {
         else {
             return;
         };
+
         let judges_tail = results.judges(KeptTail, node);
         let judges_loss = results.judges(ForgottenEntries, node);
         let Some(guesses) = self.find_lag(last, least) else { return };

@@ -102,6 +102,7 @@ impl Assumptions {
                 "`{name}` {doubt}. To rule that out, add \"{key}\" to the list `raft.confirm`; if it is so, {correction}. Then run again"
             )
         };
+
         match guess {
             Guess::Name(field) => match self.0.fields.get(&field) {
                 Some(FieldSource::Guessed { guess }) => guess.clone(),

@@ -215,6 +215,7 @@ impl Commits {
         let judges_term = self.knows_terms && results.judges(CommitOfOldTerm, leader);
         let followers = voters.likely_followers();
         let leadership = &self.leaderships[&(term, leader)];
+
         if commit == leadership.acknowledged(followers, voters.likely) {
             self.base.note_match(commit);
         }
@@ -222,6 +223,7 @@ impl Commits {
             return;
         }
 
+        // The followers' acknowledgements, highest first. `backing` is the one that completes a majority.
         let mut matches = Vec::from_iter(leadership.matches.values().copied());
         matches.sort_by_key(|(index, _)| std::cmp::Reverse(*index));
         let backing = matches.get(followers - 1).copied();
@@ -240,6 +242,7 @@ impl Commits {
             return;
         }
 
+        // Collect the guesses that, if wrong, would make this commit legal.
         let mut guesses = Vec::new();
         if self.allows(call, commit - 1, followers) {
             guesses.extend(self.base.note_difference(RaftField::LeaderCommit, commit));
@@ -250,6 +253,7 @@ impl Commits {
         if rule == CommitWithoutMajority && had_other_call {
             guesses.push(Guess::OnlyMethod(RaftField::AppendEntries));
         }
+
         let headline = format!("{leader} committed entry {commit} in term {term}, {objection}");
         let messages =
             Vec::from_iter(backing.map(|(_, answer)| answer).into_iter().chain([message]));

@@ -93,6 +93,8 @@ impl Elections {
         self.note_term(message);
         self.note_possible_lead(from, term);
         self.own_names.extend(named_leader.map(|name| (from, name)));
+
+        // Only a leader's first append of a term is judged.
         let Some(election) = self.election(term) else { return };
         if election.leaders.contains_key(&from) {
             return;
@@ -103,6 +105,7 @@ impl Elections {
         if let Some((suspect, count)) = election.suspect.take() {
             election.judge_leader(suspect, count, false, results);
         }
+
         if let Some(received) = election.received.get(&from) {
             voters.note_election(received.len() + 1);
         }
@@ -167,6 +170,7 @@ impl Elections {
             own if own > 0 && own != asked_term => own,
             _ => return,
         };
+
         let earlier = self.own_terms.get(&node).into_iter().flatten();
         let highest = earlier.rev().find(|(_, shown)| shown.time < sent);
         if let Some((&shown_term, shown)) = highest

@@ -149,6 +149,7 @@ fn judge_completeness(
                 entry(new.position)
             );
             let messages = vec![known.message, announcement, new.message];
+            // If the commit index counts from another base, the entry at exactly that index may be uncommitted.
             let is_off_by_one = known.position.index == commit;
             let guesses = Vec::from_iter(
                 commits.base.guess(RaftField::LeaderCommit).filter(|_| is_off_by_one),

@@ -75,6 +75,7 @@ impl RaftMessage {
                 format!("AppendEntries(term {term}, after {previous}, {entries}, commit {commit})")
             }
         };
+
         let Some(answer) = self.answer else { return request };
         let verb = match self.call.request {
             _ if !answer.is_accepted => "refuses",

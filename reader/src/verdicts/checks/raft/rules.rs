@@ -43,6 +43,7 @@ impl RaftRules {
     pub fn push(&mut self, record: &CallRecord) {
         let time = record.time;
         let since = || format!("from {:.1} s", time.0 as f64 / 1e9);
+
         match record.event {
             CallEvent::Reading(ref reading) => self.on_reading(reading),
             CallEvent::Request { call, ref entries, leader } => {
@@ -80,6 +81,7 @@ impl RaftRules {
             }
             CallEvent::Failure { .. } => {}
         }
+
         self.results.review_suspicions();
     }
 

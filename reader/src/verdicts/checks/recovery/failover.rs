@@ -40,6 +40,7 @@ pub(in crate::verdicts) fn add_to(
     if !plan.survives_some_loss() || is_old {
         return check;
     }
+
     let claim = super::claim(&evidence.facts, &evidence.properties(), &plan.kinds);
     let review = Review::new(evidence, plan, &claim);
     if plan.pacing.is_leaderless {
@@ -65,6 +66,7 @@ pub(in crate::verdicts) fn add_to(
         }
         (None, None) => {}
     }
+
     check.set(fact::FAILOVER_SEEN, is_seen);
     if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
         check.push(UNTESTED_KINDS, FailureKind::Reason(Reason::NoFailover));
@@ -187,6 +189,7 @@ impl<'a> Review<'a> {
 
     /// Judges a silence that outlasted the `limit`.
     fn judge(&self, absence: &Absence<'_>, silence: &Silence, limit: Duration) -> Check {
+        // The verdict is invalid only if no doubt remains.
         let proven = silence.proven.filter(|wait| wait.length() >= limit);
         let doubt = match proven {
             None => {
@@ -199,6 +202,7 @@ impl<'a> Review<'a> {
             }
             Some(_) => "",
         };
+
         let verdict = if doubt.is_empty() { Verdict::Invalid } else { Verdict::Unknown };
         let message = format!("no failover in time: {}{doubt}", describe(absence, silence));
         let span = silence.span;
@@ -206,6 +210,7 @@ impl<'a> Review<'a> {
             .with(fact::PERIOD_SECONDS, (span.from.as_seconds(), span.to.as_seconds()))
             .with(fact::LIMIT_SECONDS, limit.as_secs_f64());
         check.set_reason(Some(Reason::NoFailover));
+
         let errors =
             ErrorCounts::of_failures(&silence.errors).describe("attempts at the other nodes");
         if verdict == Verdict::Unknown {
@@ -225,6 +230,7 @@ impl<'a> Review<'a> {
             span.to.as_seconds(),
             names(&remaining)
         );
+
         let asked = "each of them still failed an attempt that began after the limit".to_owned();
         let not_starved = "the machine was not busy enough to explain the delay".to_owned();
         let sentences = [claim, whole].into_iter().chain(errors).chain([asked, not_starved]);
@@ -233,6 +239,7 @@ impl<'a> Review<'a> {
             span.from,
             Violation { exact: true, sentences, ..Violation::default() },
         );
+
         check.hints.push(NO_FAILOVER_HINT.to_owned());
         check.set_failures([DistinctFailure {
             time: Some(span.from),

@@ -45,6 +45,7 @@ pub(super) fn recovery_of(
     let mut observations = facts.observations.to_vec();
     observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, properties.reads));
     let facts = &Facts { observations: &observations, ..*facts };
+
     let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
     let required = required(facts, properties, &machine);
     let last = (machine.period(), final_delays(facts, &machine));
@@ -55,6 +56,7 @@ pub(super) fn recovery_of(
             late.push((check, proof::failures(facts, *period, delays, properties.reads)));
         }
     }
+
     // Of the periods with the worst verdict, the earliest with a failure of its own is reported.
     late.sort_by_key(|(check, failures)| (Reverse(check.verdict), failures.is_empty()));
     let mut check = match late.first() {
@@ -62,6 +64,7 @@ pub(super) fn recovery_of(
         None => last_period(facts, &machine, &required),
     };
     proof::set_failures(&mut check, late.into_iter().map(|(_, failures)| failures).collect());
+
     for (_, delays) in periods {
         proof::add_reasons(&mut check, facts, delays);
     }
@@ -138,6 +141,7 @@ fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> V
 /// is unknown, and the message names the first gap in the evidence.
 fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Recovery, verdict, message);
+
     if facts.has_no_work() {
         return check(Verdict::Unknown, "the run ended before its work began".to_owned());
     }
@@ -148,14 +152,17 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     if let Some(gap) = gap_in_evidence(facts, machine, required, healed) {
         return check(Verdict::Unknown, gap);
     }
+
     let Some(took) = machine.services().filter_map(|(_, streak)| streak.took()).max() else {
         return check(Verdict::Unknown, "no node was left to serve after the last heal".to_owned());
     };
     if let Some(unread) = unread_keys(facts) {
         return check(Verdict::Unknown, unread);
     }
+
     let limit = short(facts.recovery_limit);
     let mut message = format!("{} after the last heal, limit {limit}", short(took));
+    // An earlier recovery is mentioned if it was slower and took more than half the limit.
     if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
         message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
     }
@@ -180,6 +187,7 @@ fn gap_in_evidence(
             observed_too_late.push(*service);
         }
     }
+
     let mut untried = required.to_vec();
     // If writes were tried, some node must also accept a change: a replica may serve read-only transactions alone.
     if streaks.contains_key(&Service::Anywhere(Access::Write)) {

@@ -31,12 +31,14 @@ pub(super) fn judge(
     let limit = facts.recovery_limit;
     let starved_time = facts.lost_time();
     let is_doubtful = |delay: &&Delay| delay.is_doubtful() || rejoin::doubt(facts, delay).is_some();
+
     // Of the delays that a starved machine does not explain, prefer one that is beyond doubt.
     let unexcused = delays
         .iter()
         .filter(|delay| !delay.is_excused_by(&starved_time, limit))
         .min_by_key(is_doubtful);
     let delay = unexcused.or(delays.first())?;
+
     let excuse = if unexcused.is_none() {
         doubt_of_load(delay.refusals())
     } else if !facts.recovery_claimed {
@@ -46,6 +48,7 @@ pub(super) fn judge(
     };
     let is_proven = excuse.is_empty() && !delay.is_doubtful();
     let verdict = if is_proven { Verdict::Invalid } else { Verdict::Unknown };
+
     let from = period.from.as_seconds();
     let limit = short(limit);
     let heal = match period.to {
@@ -54,6 +57,7 @@ pub(super) fn judge(
     };
     let (reason, message, evidence) =
         describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
+
     let span = (from, period.to.unwrap_or_else(|| facts.end()).as_seconds());
     let mut check =
         Check::of(CheckName::Recovery, verdict, message + excuse).with(fact::PERIOD_SECONDS, span);
@@ -61,6 +65,7 @@ pub(super) fn judge(
     if may_be_unlisted_redirect(facts, delay) {
         check.hints.push(REDIRECT_HINT.to_owned());
     }
+
     if verdict != Verdict::Invalid {
         check.warnings = evidence;
         if !facts.recovery_claimed && is_convincing(facts, delay) {
@@ -69,6 +74,7 @@ pub(super) fn judge(
         }
         return Some(check);
     }
+
     let violation = violation(facts, period, delay, evidence);
     check.add_violation_at(delay.wait.from, violation);
     Some(check.at_nodes(&delayed_nodes(delays)))
@@ -227,6 +233,7 @@ fn describe(
         let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
         Vec::from_iter(ErrorCounts::of_failures(&streak.errors).describe(&attempts))
     };
+
     match &delay.duty {
         Duty::Serve(service) => (
             Reason::NotServed,
@@ -273,6 +280,7 @@ fn describe(
 fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, String, Vec<String>) {
     let from = wait.from.as_seconds();
     let to = wait.to.as_seconds();
+
     match duty {
         ShardDuty::Transaction { node, replica, idle } => {
             let group = replica.group;
@@ -318,10 +326,12 @@ fn unserved(delays: &[Delay], required: &[Service]) -> String {
             late.push((service, took));
         }
     }
+
     let never_succeeded = |service: &Service| late.contains(&(*service, None));
     if !required.is_empty() && required.iter().all(never_succeeded) {
         return "nothing was answered".to_owned();
     }
+
     let services = Vec::from_iter(late.iter().map(|(service, _)| *service));
     let mut texts = Vec::new();
     for (service, took) in late {

@@ -32,6 +32,7 @@ pub(in crate::verdicts) fn describe(
 ) -> (Reason, String, Vec<String>) {
     let unknown = DelayWords { node: NodeId(0), failure: "", seen: String::new() };
     let DelayWords { node: first, failure, seen } = words(facts, delay).unwrap_or(unknown);
+
     let mut nodes = BTreeSet::from([first]);
     let mut evidence = Vec::new();
     for other in all.iter().filter(|other| other.is_doubtful() == delay.is_doubtful()) {
@@ -51,6 +52,7 @@ pub(in crate::verdicts) fn describe(
             ));
         }
     }
+
     let subject = if nodes.len() == 1 { "it".to_owned() } else { first.to_string() };
     let nodes = listed(nodes.iter().map(ToString::to_string));
     (Reason::NodeBehind, format!("{nodes} did not {failure} {within}: {subject} {seen}"), evidence)
@@ -72,6 +74,7 @@ fn words(facts: &Facts<'_>, delay: &Delay) -> Option<DelayWords> {
     let behind = |verb, position, index, target| {
         format!("{verb} {position} {index}, and others had reached at least {target} by {end:.1} s")
     };
+
     let (node, deficit) = match delay.duty {
         Duty::Rejoin(node, deficit) => (node, deficit),
         Duty::CatchUp { node, index, target } => {
@@ -80,6 +83,7 @@ fn words(facts: &Facts<'_>, delay: &Delay) -> Option<DelayWords> {
         }
         _ => return None,
     };
+
     let (failure, seen) = match deficit {
         Deficit::Silent => ("rejoin", "reported no role to its probe".to_owned()),
         Deficit::Role(role) => ("rejoin", format!("kept reporting the role `{role}`")),

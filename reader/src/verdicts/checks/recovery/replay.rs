@@ -30,6 +30,7 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
         };
         machine.step(time, input);
     }
+
     for (time, input) in cluster_inputs {
         machine.step(time, input);
     }
@@ -107,6 +108,7 @@ pub(super) fn attempt<'a>(
         Outcome::Fail { error, .. } => (Kind::Fail, error.as_deref()),
         Outcome::Info { error, .. } => (Kind::Info, error.as_deref()),
     };
+
     Attempt {
         f: operation.f.as_str(),
         key: operation.key.as_deref(),

@@ -28,6 +28,8 @@ pub(super) fn failure(
 ) -> DistinctFailure {
     let mut failure = DistinctFailure::of_reason(reason);
     failure.time = delays.iter().map(|delay| delay.wait.from).min();
+
+    // A stuck key has more exact times: those of its own last success and first failure.
     let stuck = delays.iter().find_map(|delay| match &delay.duty {
         Duty::Key(keys, _) => stuck_since(&facts.history.operations, keys, delay.wait.from),
         _ => None,
@@ -96,6 +98,7 @@ fn outage<'a>(
         Duty::KeepServing(_) | Duty::Function { .. } => delay.wait.from,
         _ => return None,
     };
+
     // The last tenth is left out, because the nodes of a cluster that recovers do not all return at once.
     let to = Nanos(delay.wait.to.0 - delay.wait.to.0.saturating_sub(delay.wait.from.0) / 10);
     let mut served = BTreeSet::new();
@@ -106,6 +109,7 @@ fn outage<'a>(
             served.insert(operation.f.as_str());
         }
     }
+
     let has_read = served.iter().any(|f| reads.contains(f));
     let has_written = served.iter().any(|f| !reads.contains(f));
     Some(match &delay.duty {

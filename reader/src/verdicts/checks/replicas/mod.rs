@@ -34,6 +34,7 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     // The nodes that cannot be compared with another, each with the reason.
     let mut uncompared = Vec::new();
     let mut equal_indexes = BTreeSet::new();
+
     for observation in facts.observations {
         match &observation.what {
             Observed::Replica { node, index, digests, differing } => {
@@ -52,6 +53,7 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
             _ => {}
         }
     }
+
     if by_index.is_empty() && uncompared.is_empty() {
         return None;
     }
@@ -74,6 +76,7 @@ fn compare_replicas(
     for (index, replicas) in alone {
         uncompared.push(format!("{} was at {position} {index}", replicas[0].node));
     }
+
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
         compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
     let (verdict, message) = if let Some(message) = first_of(&differences) {
@@ -92,12 +95,14 @@ fn compare_replicas(
             format!("no two nodes could be compared at the same {position}: {uncompared}"),
         )
     };
+
     let nodes_of_first_difference = nodes.into_iter().next().unwrap_or_default();
     let mut check = Check::of(CheckName::Replicas, verdict, message)
         .at_nodes(&nodes_of_first_difference)
         .with(fact::POSITION, position.to_owned())
         .fact("differences", differences);
     check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
+
     if verdict != Verdict::Unknown && !uncompared.is_empty() {
         let uncompared = uncompared.join(", ");
         check.warnings.push(format!("the states of some nodes were not compared: {uncompared}"));

@@ -46,11 +46,13 @@ impl<'a> Comparison<'a> {
                 None => self.texts.remove(key),
             };
         }
+
         for &key in &self.pending {
             let examine = if accesses.has_lists { of_list } else { of_register };
             let value = parse(self.texts.get(key), accesses.has_lists);
             self.keys.insert(key, examine(key, value, &accesses.by_key[key])?);
         }
+
         let instant = self.check_instant(interval);
         let transactions = self.pending.iter().try_for_each(|key| self.check_transactions(key));
         if transactions.is_ok() {
@@ -81,6 +83,7 @@ impl<'a> Comparison<'a> {
                     next_moved_by = window.opener.map(|opener| (key, opener));
                 }
             }
+
             if next_instant == instant {
                 return Ok(());
             }
@@ -127,6 +130,7 @@ impl<'a> Comparison<'a> {
             let write = included.iter().find(|access| access.operation.index == index)?;
             Some((key, write))
         })?;
+
         let missing = self.accesses.find(key_without_write, index)?;
         let value = shown(&self.keys[key_without_write.as_str()].value);
         Some(Objection {
@@ -163,6 +167,8 @@ impl<'a> Comparison<'a> {
             Value::Null => format!("Key {key} existed after the {closer_text}."),
             _ => format!("Key {key} no longer held {value} after the {closer_text}."),
         };
+
+        // The backup mixes two times if each value was possible, but the two never existed together.
         let was_gone_before_backup =
             closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
         if !was_gone_before_backup
@@ -181,6 +187,7 @@ impl<'a> Comparison<'a> {
                 reasons: vec![gone, came],
             };
         }
+
         let claim = format!(
             "holds {value} for key {key}, although the {closer_name} had been acknowledged"
         );

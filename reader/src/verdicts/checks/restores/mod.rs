@@ -109,6 +109,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
     if restore_receipts.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
         return None;
     }
+
     let outcomes = restore_receipts.iter().copied().flat_map(Restore::outcomes);
     let mut summary = RestoreSummary::default();
     let mut states = BTreeMap::new();
@@ -130,6 +131,7 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
             _ => summary.undecided.push("its record cannot be read".to_owned()),
         }
     }
+
     match why_not_compared(&facts.history.header.workload) {
         Some(obstacle) => summary.undecided.extend(vec![obstacle; states.len()]),
         None => summary.compare(states, &Accesses::new(facts.history)),
@@ -175,6 +177,7 @@ impl RestoreSummary {
                 (Verdict::Valid, format!("{count} backups restored states that the cluster had"))
             }
         };
+
         let mut check = Check::of(CheckName::Restores, verdict, message)
             .at_nodes(&[])
             .with_symptom(self.objections.first().map(|(at, first)| headline(*at, first)))
@@ -183,6 +186,7 @@ impl RestoreSummary {
             .fact("wrong", self.objections.len())
             .fact("not_taken", self.not_taken.len())
             .fact("undecided", self.undecided.len());
+
         if verdict != Verdict::Unknown
             && let Some(why) = self.undecided.last()
         {
@@ -190,6 +194,7 @@ impl RestoreSummary {
             let why = label(why, MAX_CHARACTERS);
             check.warnings.push(format!("{count} of the complete backups went unchecked: {why}"));
         }
+
         // An outage explains some failed backups. Many may mean that the nodes send something unusable.
         let is_mostly_failing = self.compared > 0 && self.not_taken.len() > self.compared;
         if is_mostly_failing && let Some(why) = self.not_taken.last() {
@@ -197,6 +202,7 @@ impl RestoreSummary {
             let why = label(why, MAX_CHARACTERS);
             check.warnings.push(format!("{count} backups failed, more than were checked: {why}"));
         }
+
         for (interval, objection) in self.objections.iter().take(EXPLAINED) {
             let violation = violation(&check, *interval, objection, facts);
             check.add_violation_at(interval.until, violation);
@@ -226,6 +232,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         }
         None => format!("The backup was taken {span}."),
     };
+
     let sentences: Vec<String> =
         [&opening].into_iter().chain(&found.reasons).map(|sentence| printable(sentence)).collect();
     let explanation = Explanation {
@@ -235,6 +242,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         circumstances: Vec::from_iter(fault_sentence(check, until, facts)),
         ..Explanation::default()
     };
+
     let faults = facts.injections.iter().filter(|fault| fault.overlaps(from, until));
     Violation {
         key: found.key.clone(),

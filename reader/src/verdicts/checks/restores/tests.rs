@@ -44,6 +44,7 @@ fn execute(
         keys.retain(|_, value| !value.is_null());
         return (f, Some(key), input.clone(), Some(input));
     }
+
     let mut asked = Vec::new();
     let mut answered = Vec::new();
     for step in 0..=random.below(4) {
@@ -56,6 +57,7 @@ fn execute(
             answered.push(json!(["r", key, old]));
             continue;
         }
+
         let (f, left) = match old {
             Value::Array(list) => ("append", Value::Array([list, vec![new.clone()]].concat())),
             _ => ("w", new.clone()),
@@ -75,16 +77,20 @@ fn execution(workload: &str, overlap: bool, random: &mut Random) -> Execution {
     for number in 1..=OPERATIONS {
         let mut keys = states[states.len() - 1].clone();
         let (f, key, input, answer) = execute(workload, number, &mut keys, random);
+
         let width = if overlap { 4 * STEP } else { STEP / 4 };
         let invoked = (number * STEP).saturating_sub(random.below(width));
         let ended = number * STEP + random.below(width);
         let (kind, ended, value, is_applied) = match (answer, random.below(10)) {
+            // The client gives up at once, and the operation takes effect later.
             (Some(_), 0) if overlap => (Kind::Info, invoked, input.clone(), true),
+            // The outcome is unknown, and the operation never takes effect.
             (Some(_), 1) if overlap => (Kind::Info, ended, input.clone(), false),
             (None, _) | (_, 2) => (Kind::Fail, ended, input.clone(), false),
             (Some(answer), _) => (Kind::Ok, ended, answer, true),
         };
         states.push(if is_applied { keys } else { states[states.len() - 1].clone() });
+
         for (time, kind, value) in [(invoked, Kind::Invoke, input), (ended, kind, value)] {
             let process = Process::Client(number);
             let time = Nanos(time);
@@ -95,6 +101,7 @@ fn execution(workload: &str, overlap: bool, random: &mut Random) -> Execution {
             events.push(Event { index: 0, time, process, kind, f, key, value, node, error });
         }
     }
+
     events.sort_by_key(|event| event.time);
     (0..).zip(&mut events).for_each(|(index, event)| event.index = index);
     let history = History::from_events(Header::new(workload), events, Order::Time).unwrap();
@@ -216,8 +223,11 @@ fn a_wrong_list_is_explained() {
         json!([["r", 0, [1, 3, 4]]]),
     ];
     let history = sequential("append", &transactions.map(|steps| ("txn", None, steps)));
+
     for (keys, expected) in [
+        // The first transaction also appended 2 to key 1.
         (json!({"0": [1]}), "a transaction's write to key 0, but key 1 from before it"),
+        // The second transaction appended 3 and 4 together.
         (
             json!({"0": [1, 3], "1": [2]}),
             "a transaction's write to key 0, but key 0 from before it",
@@ -238,12 +248,16 @@ fn only_a_compared_backup_passes_and_only_an_unusable_one_fails() {
     let slow = json!({"outcome": "undecided", "reason": "too slow"});
     let cut = json!({"outcome": "unusable", "at": 5, "reason": "it is cut"});
     let after_gap = restored(2, &Keys::new(), 0, 1);
+
     for (backups, verdict, ending, warnings) in [
         (vec![], Verdict::Unknown, "none was begun", 0),
         (vec![down.clone()], Verdict::Unknown, "no leader", 0),
+        // A backup is recorded as changes to the one before it.
         (vec![after_gap], Verdict::Unknown, "an earlier backup is missing", 0),
+        // Failed backups are a warning only if they outnumber those that were checked.
         (vec![down.clone(), down.clone(), good.clone()], Verdict::Valid, "the cluster had", 1),
         (vec![down, good.clone()], Verdict::Valid, "that the cluster had", 0),
+        // A complete backup that went unchecked is always a warning.
         (vec![slow, good.clone()], Verdict::Valid, "that the cluster had", 1),
         (vec![cut, good.clone()], Verdict::Invalid, "cannot be restored: it is cut", 0),
     ] {
@@ -251,6 +265,8 @@ fn only_a_compared_backup_passes_and_only_an_unusable_one_fails() {
         assert_eq!((check.verdict, check.warnings.len()), (verdict, warnings), "{check:?}");
         assert!(check.message.ends_with(ending), "{check:?}");
     }
+
+    // The states of `bank` cannot be compared.
     let check = judge(&sequential("bank", &[]), &[good]);
     assert!(check.verdict == Verdict::Unknown && check.message.ends_with("not with `bank`"));
 }

@@ -59,6 +59,7 @@ pub(super) fn of_register<'a>(
     if origins.is_empty() {
         return Err(unwritten(key, &value));
     }
+
     let is_only_origin = origins.len() == 1;
     let mut windows = Vec::new();
     let mut included = Vec::new();
@@ -111,6 +112,7 @@ pub(super) fn of_list<'a>(
     let Some(list) = value.as_array() else { return Err(unwritten(key, &value)) };
     let included = appends_of(key, list, accesses)?;
     let present: HashSet<&Value> = list.iter().collect();
+
     // The accesses that certainly took effect before the list had this value, and those that did so afterwards.
     let mut earlier = included.clone();
     let mut later = Vec::new();
@@ -128,6 +130,7 @@ pub(super) fn of_list<'a>(
                 reasons,
             });
         }
+
         let appends_missing_element =
             access.appended.iter().any(|element| !present.contains(element));
         let saw_longer_list = found.is_some_and(|found| found.len() > list.len());
@@ -138,6 +141,7 @@ pub(super) fn of_list<'a>(
             earlier.push(access);
         }
     }
+
     let opener = earlier.into_iter().max_by_key(|access| access.operation.invoked);
     let excluded = indexes(&later);
     let windows = vec![Window { opener, closer: first_acknowledged(later) }];
@@ -158,6 +162,7 @@ fn appends_of<'a>(
     let mut appends = Vec::new();
     // Among the appends of the elements so far, the append that was invoked last.
     let mut last_invoked = None::<&Access<'_>>;
+
     for (place, element) in list.iter().enumerate() {
         let Some(append) = unused.remove(element) else {
             if list[..place].contains(element) {
@@ -165,6 +170,7 @@ fn appends_of<'a>(
             }
             return Err(unwritten(key, element));
         };
+
         if let Some(before) = last_invoked
             && append.acknowledged().is_some_and(|at| at < before.operation.invoked)
         {

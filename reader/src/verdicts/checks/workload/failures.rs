@@ -185,6 +185,7 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
     if proofs == 0 {
         return;
     }
+
     let mut moved = BTreeSet::new();
     for front in 0..proofs {
         let rest = occurrences.iter().enumerate().take(proofs).skip(front);
@@ -197,14 +198,17 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
             break;
         };
         moved.insert(found.failure.signature.clone());
+        // Move the entry at `place` to the front, and keep the order of the others.
         occurrences[front..=place].rotate_right(1);
         check.violations[front..=place].rotate_right(1);
         companions[front..=place].rotate_right(1);
     }
+
     for (place, (found, violation)) in occurrences.iter_mut().zip(&check.violations).enumerate() {
         found.failure.time = violation.contradicting_row().and_then(|row| row.completed);
         found.failure.violation = Some(place);
     }
+
     occurrences.retain(|found| !found.is_explained);
     check.set_failures(occurrences.into_iter().map(|found| found.failure));
 }

@@ -135,10 +135,12 @@ impl Folding<'_> {
                     .push(FailureKind::Reason(Reason::Broken(Rule::MessageLost)));
             }
         }
+
         if object != Object::Counter {
             return;
         }
 
+        // A repeat or a loss is a possible cause if allowing it makes all of these keys valid.
         for (kind, allowed) in [
             (FailureKind::AppliedTwice, Allowed { repeats: true, ..Allowed::default() }),
             (FailureKind::LOST_WRITE, Allowed { losses: true, ..Allowed::default() }),

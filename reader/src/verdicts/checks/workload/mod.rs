@@ -48,10 +48,12 @@ pub(crate) fn workload(
     if facts.history.operations.is_empty() {
         return unknown("the history has no operations");
     }
+
     let judge = || judge_with_notation(workload, facts, options);
     let Ok(judged) = catch_unwind(AssertUnwindSafe(judge)) else {
         return unknown("the checker itself failed, please report it with this history");
     };
+
     let mut has_lost_write = false;
     let (check, orders) = match judged? {
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
@@ -73,11 +75,13 @@ pub(crate) fn workload(
         }
         Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
     };
+
     let mut check = models::add(check, workload, facts, options, has_lost_write);
     for (name, value) in workload.facts(facts.history, options) {
         check = check.fact(name, value);
     }
     api::warn_of_gaps(&mut check);
+
     let check = downgrade_if_weak(check, workload, facts);
     Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
 }
@@ -98,6 +102,7 @@ fn classify(
     let mut answers =
         explanation::wrong_answers(&check.violations, object, facts.history, &recording);
     folding::fold_answers(&mut answers);
+
     let violations = check.violations.iter().zip(rules);
     let mut occurrences = Vec::from_iter(
         violations.map(|(violation, rule)| Occurrence::of_violation(violation, *rule, &answers)),
@@ -108,6 +113,7 @@ fn classify(
     }
     advice.resize(occurrences.len(), 0);
 
+    // Seek a proof for each kind of wrong answer that no violation shows yet.
     let mut unproven = Vec::new();
     for examples in proofs::unproven_kinds(&answers, &occurrences) {
         let proof = examples
@@ -144,9 +150,11 @@ fn classify(
 
     failures::note_evidence(&mut occurrences, &answers, object);
     failures::record(check, occurrences, &mut advice);
+
     let recording = Recording { answers: &answers, ..recording };
     let diagnoses =
         proofs::improve(&mut check.violations, &mut advice, workload, facts, options, &recording);
+
     let summaries = Vec::from_iter(check.violations.iter().take(EXPLAINED).map(|violation| {
         let operations = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
         examinations.iter().find_map(|found| found.summary(&operations, &violation.sentences))
@@ -155,6 +163,7 @@ fn classify(
         Recording { advice: &advice, summaries: &summaries, diagnoses: &diagnoses, ..recording };
     explain(check, &recording);
     explanation::record_evidence(check, &recording);
+
     // A history file has no cluster to ask, so its misses are no sign of a loss.
     let may_be_lost = |kind| kind == AnswerKind::MissedWrite && facts.nodes > 0;
     answers.iter().any(|answer| answer.is_loss() || may_be_lost(answer.kind))
@@ -184,11 +193,13 @@ fn judge_with_notation(
         }
         Some(checker::Verdict::Invalid) | None => workloads::notation(workload, history),
     };
+
     let Some(notation) = notation else { return Ok(judged) };
     if let Judged::Undecided(mut found) = judged {
         found.hints.insert(0, notation.alternatives.message);
         return Ok(Judged::Undecided(found));
     }
+
     // The history stays invalid only if the part that the notation does not affect is invalid too.
     if let Some(remainder) = notation.remainder
         && let Ok(certain) = judge(workload, &remainder, options)
@@ -238,6 +249,7 @@ fn transactions(
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     let judgement = std::mem::take(&mut verdict.isolation.judgement);
+
     let mut summaries: Vec<_> =
         judgement.violations.iter().map(|violation| verdict.summary(violation)).collect();
     let anomalies = judgement.violations.iter().map(Rule::of).zip(&summaries);
@@ -245,9 +257,11 @@ fn transactions(
         Vec::from_iter(anomalies.map(|(rule, summary)| Occurrence::of_anomaly(rule, *summary)));
     let proofs = Vec::from_iter(judgement.violations.iter().map(|found| &found.operations[..]));
     failures::fold_repeated_cycles(&mut occurrences, &proofs);
+
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
     failures::record(&mut check, occurrences, &mut summaries);
+
     let recording = Recording { summaries: &summaries, ..recording(workload, facts) };
     explain(&mut check, &recording);
     explanation::record_evidence(&mut check, &recording);
@@ -337,6 +351,7 @@ fn render(
     replace_stop_reason(&mut judgement, stop_reason);
     let verdict = convert_verdict(judgement.ruling);
     let hints = hints(&judgement, workload);
+
     let mut check = Check::new(workload.check(), verdict, judgement.message)
         .with(fact::ALGORITHMS, algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
@@ -348,6 +363,7 @@ fn render(
         check = check.with(fact::ALGORITHM, name.to_owned());
     }
     check.hints = hints;
+
     let fallback_reason = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
     for violation in judgement.violations {
         let broken_rule = Rule::of(&violation).map(Reason::Broken);
@@ -357,6 +373,7 @@ fn render(
         }
         check.violations.push(violation);
     }
+
     check.unknown = judgement
         .unknown
         .into_iter()
@@ -413,6 +430,7 @@ fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violati
         .filter_map(|index| operations.binary_search_by_key(index, |op| op.index).ok())
         .map(|place| row(workload, &operations[place], facts.history.order))
         .collect();
+
     Violation {
         faults: overlapping(facts, &violation.operations),
         key: violation.key,

@@ -22,16 +22,19 @@ pub(super) fn add(
             Some(promise) => check.with(fact::PROMISE, promise.to_owned()),
             None => check,
         };
+
     let is_invalid = check.verdict == Verdict::Invalid;
     let is_examined = is_invalid || check.weaker_promise().is_some();
     if !is_examined {
         return check;
     }
+
     let Some(registers) = RegisterHistory::new(workload, history) else { return check };
     let check = check.with(fact::STALENESS, registers.staleness());
     if !is_invalid {
         return check;
     }
+
     let (mut levels, weakest) = registers.models(options);
     // The broken promise is linearizability or follows from it, so linearizability is broken too.
     levels.insert(
@@ -39,6 +42,7 @@ pub(super) fn add(
         LevelVerdict { level: "linearizable", ruling: checker::Verdict::Invalid, reason: None },
     );
     let mut check = super::levels::add_table(check, &levels).with(fact::WEAKEST_VIOLATED, weakest);
+
     if !is_loss {
         super::levels::advise(&mut check, facts);
     }

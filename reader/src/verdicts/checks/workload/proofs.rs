@@ -177,6 +177,7 @@ mod tests {
         });
         let history =
             History::from_events(Header::new("kv"), events.collect(), Order::Time).unwrap();
+
         let facts = Facts::of(&history);
         let kv = workloads::by_name("kv").unwrap();
         let limits = checker::Limits::default();
@@ -184,11 +185,13 @@ mod tests {
         let smallest = workloads::judge(kv, &history, &options).unwrap().violations.remove(0);
         let mut violations = [prove(kv, &facts, smallest)];
         let recording = super::super::recording(kv, &facts);
+
         let mut answers = wrong_answers(&violations, Object::Register, &history, &recording);
         for answer in &mut answers {
             answer.kind = AnswerKind::LostWrite;
             answer.shows_loss = answer.operation.index > 4;
         }
+
         let recording = Recording { answers: &answers, ..recording };
         improve(&mut violations, &mut [0], kv, &facts, &options, &recording);
         let rows = violations[0].operations.iter();

@@ -61,6 +61,7 @@ pub(super) fn possible_reads(
     let mut required_sum = number(initial);
     let mut adds = adds.into_iter().peekable();
     let mut possible = HashSet::new();
+
     for read in reads {
         while let Some(add) = adds.next_if(|add| Some(add.start) <= read.end) {
             if may_omit || answer(add).is_none() {
@@ -77,6 +78,7 @@ pub(super) fn possible_reads(
             }
         }
 
+        // The read may lack the required adds that overlap it. The optional adds must explain the rest.
         let overlapping = required.iter().rev().take_while(|add| add.end >= Some(read.start));
         let undecided: i128 = overlapping.map(|add| number(&add.input)).sum();
         let surplus = answer(read).map_or(0, number) - required_sum;

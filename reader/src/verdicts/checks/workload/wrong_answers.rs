@@ -23,6 +23,7 @@ pub(super) fn invalidate_on_wrong_answer(
     if !facts.own_clients {
         return check;
     }
+
     let operations = facts.history.operations.iter();
     let mut wrong = operations
         .filter_map(|operation| Some((completed(operation), describe(workload, operation)?)));
@@ -31,6 +32,7 @@ pub(super) fn invalidate_on_wrong_answer(
     listed.extend(wrong.by_ref().take(LISTED - 1).map(|(_, text)| text));
     let total = listed.len() + wrong.count();
     let message = and_more(&first, total - 1);
+
     // A counterexample explains more than a wrong answer, so its message and its reason stay first.
     if check.verdict == Verdict::Invalid {
         check.message += &format!("; {message}");
@@ -38,6 +40,7 @@ pub(super) fn invalidate_on_wrong_answer(
         check.message = message;
     }
     check.add_reason(Reason::WrongAnswer);
+
     let mut failures = check.get(FAILURES).unwrap_or_default();
     failures.push(DistinctFailure {
         time,
@@ -107,6 +110,7 @@ mod tests {
 
     #[test]
     fn other_errors_and_other_clients_accuse_nobody() {
+        // A bare `protocol` quotes no answer, and a quotation counts only from a built-in client.
         for (errors, own) in [(["protocol", "timeout"], true), (["protocol: x", "timeout"], false)]
         {
             assert_eq!(judge(&errors, own, Verdict::Valid).message, "as before");

@@ -240,6 +240,7 @@ impl<'a> Sum<'a> {
     ) -> Option<(String, Option<&'a Operation>)> {
         let Since { certain, possible } = &self.adds;
         let answers = self.answers()?;
+        // Whether the answer would be right, had the counter been off by this difference.
         let fits = |difference: i128| answers.contains(&(seen - difference));
         let amounts = |adds: Vec<&Operation>| {
             let amounts = BTreeSet::from_iter(adds.into_iter().map(amount));
@@ -249,6 +250,7 @@ impl<'a> Sum<'a> {
                 _ => "an add".to_owned(),
             })
         };
+
         let lost = Vec::from_iter(certain.iter().copied().filter(|add| fits(-amount(add))));
         let mut repeated = Vec::from_iter(certain.iter().copied().filter(|add| fits(amount(add))));
         repeated.extend(self.repeatable(possible, seen));
@@ -258,8 +260,10 @@ impl<'a> Sum<'a> {
 
         let is_recent = |add: &Operation| read.is_none_or(|read| !precedes(add, read));
         let failure = case.failure(|add| is_recent(add) && fits(amount(add)));
+        // A failed add that was never sent is named only if nothing else fits.
         let failure = failure.filter(|failure| was_sent(failure) || mistakes.is_empty());
         mistakes.extend(failure.map(|add| format!("{}, was counted", case.name_failure(add))));
+
         let text = format!("It would be {seen} if {}.", mistakes.join(", or if "));
         (!mistakes.is_empty()).then_some((text, failure))
     }

@@ -97,6 +97,7 @@ fn argument<'a>(
         Object::Text => text::argue,
         _ => return None,
     };
+
     let all = &history.operations;
     let find =
         |index| Some(&all[all.binary_search_by_key(&index, |operation| operation.index).ok()?]);
@@ -119,6 +120,7 @@ fn argument<'a>(
 
     let (mut earlier_reads, changes): (Vec<_>, Vec<_>) =
         past_of(culprit, all).into_iter().partition(is_read);
+    // Only an earlier read that is not wrong itself can confirm a state. The latest comes first.
     earlier_reads.retain(|read| {
         let index_of = |answer: &WrongAnswer<'_>| answer.operation.index;
         let is_wrong = recording.answers.binary_search_by_key(&read.index, index_of).is_ok();
@@ -127,12 +129,14 @@ fn argument<'a>(
         precedes(read, culprit) && !is_wrong && !answer(read).is_none_or(says_nothing)
     });
     earlier_reads.sort_by_key(|read| std::cmp::Reverse(read.start));
+
     let failures = all.iter().filter(|change| {
         change.key == culprit.key
             && has_failed(change)
             && !is_read(change)
             && !precedes(culprit, change)
     });
+
     argue(&Case {
         workload,
         culprit,

@@ -134,6 +134,7 @@ impl<'a> Element<'a, '_> {
         if is_initial == self.is_seen || self.changes.iter().any(|change| self.explains(change)) {
             return None;
         }
+
         let element = shown(self.value);
         let (f, done) = if self.is_seen { ("add", "added") } else { ("remove", "removed") };
         let failure = case.failure(|change| change.input == *self.value && self.explains(change));
@@ -147,6 +148,7 @@ impl<'a> Element<'a, '_> {
                 format!("No {f} of {element} had begun when this answer came."),
             ),
         };
+
         let diagnosis = Diagnosis {
             objection: Some(format!("{element} was never {done}")),
             // The advice names the failed change too.
@@ -203,6 +205,7 @@ impl<'a> Element<'a, '_> {
             let since = case.since(whole_read);
             others = [since.certain, since.possible].concat();
             others.retain(|Operation { f, input, .. }| {
+                // Keep the changes of other elements that the second read shows and the first does not.
                 let is_there = Some(*f == "add");
                 input != self.value && before.has(input) != is_there && after.has(input) == is_there
             });

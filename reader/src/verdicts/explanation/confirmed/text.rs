@@ -43,6 +43,7 @@ fn argue_from<'a>(
         None => (case.initial, "at the start".to_owned()),
     };
     let confirmed = text(start)?;
+
     let Since { certain, possible } = case.since(confirmation);
     let (writes, possible): (Vec<_>, Vec<_>) =
         possible.into_iter().partition(|change| change.f == "write");
@@ -68,6 +69,7 @@ fn argue_from<'a>(
         None => lost_start(confirmed, seen, &origin),
         Some(rest) => wrong_end(case, rest, Since { certain, possible }, &origin),
     };
+
     let (node, key) = case.place(" for ");
     let diagnosis = Diagnosis {
         contradicted: confirmation.map(|confirmation| confirmation.index),
@@ -149,6 +151,7 @@ fn may_spell(text: &str, certain: &[&Operation], possible: &[&Operation]) -> boo
     if certain.iter().any(|append| !text.contains(input(append))) {
         return false;
     }
+
     let mut appends = [certain, possible].concat();
     appends.retain(|append| !input(append).is_empty() && text.contains(input(append)));
     let required = certain.iter().filter(|append| !input(append).is_empty()).count();
@@ -160,11 +163,13 @@ fn may_spell(text: &str, certain: &[&Operation], possible: &[&Operation]) -> boo
     let mut pending = vec![(0, Vec::<usize>::new())];
     let mut steps = 0;
     while let Some((length, used)) = pending.pop() {
+        // The certain appends come first in `appends`, so their places are those below `required`.
         let has_required = used.iter().filter(|place| **place < required).count() == required;
         steps += appends.len();
         if (length == text.len() && has_required) || steps > STEPS {
             return true;
         }
+
         for (place, append) in appends.iter().enumerate() {
             let may_precede =
                 |earlier: &usize| *earlier != place && !precedes(append, appends[*earlier]);

@@ -58,6 +58,8 @@ pub(crate) fn wrong_answers<'a>(
     if violations.is_empty() {
         return Vec::new();
     }
+
+    // Collect the operations of each key that has a violation.
     let mut keys = BTreeMap::new();
     for violation in violations {
         keys.entry(violation.key.as_deref()).or_insert((violation, Vec::new()));
@@ -69,6 +71,7 @@ pub(crate) fn wrong_answers<'a>(
             operations.push(operation);
         }
     }
+
     let mut scan = Scan::default();
     for (key, (violation, operations)) in keys {
         let initial = history.header.initial_of(key);
@@ -82,6 +85,7 @@ pub(crate) fn wrong_answers<'a>(
             _ => return Vec::new(),
         }
     }
+
     scan.attribute_to_refusals();
     let mut answers = loss::classify(&scan, recording);
     answers.append(&mut scan.classified);

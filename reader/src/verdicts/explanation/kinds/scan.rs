@@ -189,6 +189,8 @@ impl<'a> Scan<'a> {
             return;
         }
         reads.retain(|read| answer(read).is_some_and(|sum| sum.is_i64() || sum.is_null()));
+
+        // Running sums of the adds: those that may count, and the acknowledged ones by their start and by their end.
         let sums = |time: fn(&Operation) -> Option<u64>| {
             let amounts = adds.iter().filter_map(|add| Some((time(add)?, number(&add.input))));
             Timeline::new(amounts, i128::saturating_add)
@@ -196,17 +198,20 @@ impl<'a> Scan<'a> {
         let possible = sums(|add| (!has_failed(add)).then_some(add.start));
         let begun = sums(|add| answer(add).map(|_| add.start));
         let acknowledged = sums(|add| answer(add).and(add.end));
+
         let shown = |read: &Operation| answer(read).map_or(0, number) - number(initial);
         // What a read shows beyond the acknowledged adds comes from adds of unknown outcome, and must stay too.
         let surplus = |read: &Operation| shown(read) - begun.by_end_of(read).unwrap_or(0);
         let surpluses =
             Timeline::new(reads.iter().map(|read| (end(read), surplus(read))), i128::max);
         let highest = Timeline::new(reads.iter().map(|read| (end(read), shown(read))), i128::max);
+
         let answered = operations.iter().filter(|operation| answer(operation).is_some());
         let last_answers =
             Timeline::new(answered.map(|&operation| (end(operation), operation)), |_, later| later);
         let unknown_adds = adds.iter().filter(|add| add.end.is_none());
         let unknown_adds = Vec::from_iter(unknown_adds.map(|add| add.start));
+
         let reads: Rc<[_]> = reads.into();
         let mut missed = BTreeMap::new();
         for &read in reads.iter() {
@@ -224,10 +229,13 @@ impl<'a> Scan<'a> {
                 let later = later.iter().take(COUNTER_READS).filter(|other| end(other) < until);
                 let mut showings = later.filter(|other| surplus(other) >= owed);
                 let returned = Returned::of(read, showings.clone().map(|other| other.node));
+
+                // The missing amount has certainly returned if a later read grew by more than the other adds can explain.
                 let settled = acknowledged.before(read.start).unwrap_or(0);
                 let late = |other| possible.by_end_of(other).unwrap_or(0) - settled;
                 let is_return_certain =
                     showings.any(|other| shown(other) - shown(read) > late(other));
+
                 let change = MissedChange {
                     made: last_seen.start,
                     misses: Vec::new(),
@@ -320,12 +328,14 @@ impl<'a> Scan<'a> {
                 .before(read.operation.start)
                 .filter(|change| is_known || read.is_older_than(change))
         };
+
         let fresh = Vec::from_iter(found.iter().copied().filter(|read| missed_by(read).is_none()));
         let values: HashMap<u64, &Value> =
             reads.iter().map(|(read, value)| (read.index, *value)).collect();
         let returns = Returns::new(found, &fresh, &values, sources);
         let plain_reads = found.iter().map(|read| read.operation).filter(|read| read.f == "read");
         let plain_reads: Rc<[_]> = plain_reads.collect();
+
         let mut missed = BTreeMap::new();
         for sighting in found {
             let Some(change) = missed_by(sighting) else { continue };
@@ -341,6 +351,7 @@ impl<'a> Scan<'a> {
                 self.classified.push(WrongAnswer { may_be_lost: true, ..stale });
                 continue;
             }
+
             let refutation = old.and_then(|old| refutation(old, read, writes));
             let showings = returns.nodes_after(read, change).chain(refutation.map(|cas| cas.node));
             let repeated = old.and_then(|old| sources.only_writes.get(old));
@@ -349,6 +360,7 @@ impl<'a> Scan<'a> {
             let returned =
                 if is_unclear { Returned::Nowhere } else { Returned::of(read, showings) };
             let given_up = repeated.and_then(|write| completed(write));
+
             let new_change = || MissedChange {
                 made: change.earliest,
                 misses: Vec::new(),
@@ -363,6 +375,7 @@ impl<'a> Scan<'a> {
                 follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
                     >= Some(change.earliest),
             };
+
             let is_return_certain = returned != Returned::Nowhere;
             let miss =
                 Miss { operation: read, last_seen: change.operation, returned, is_return_certain };
@@ -407,6 +420,7 @@ struct Sources<'a> {
 
 impl<'a> Sources<'a> {
     fn new(writes: &[Access<'a>], reads: &[Access<'a>], initial: &'a Value) -> Self {
+        // For each value: the start of each write, and the period in which it took effect. The initial value has 0.
         let mut periods = HashMap::from([(initial, vec![(0, (0, 0))])]);
         let mut refusals: HashMap<_, Vec<_>> = HashMap::new();
         for &(write, value) in writes {
@@ -416,12 +430,14 @@ impl<'a> Sources<'a> {
                 periods.entry(value).or_default().push((write.start, (write.start, end(write))));
             }
         }
+
         // The only write of a value had taken effect when the value was first read.
         for &(read, value) in reads {
             if let Some([(_, (earliest, latest))]) = periods.get_mut(value).map(Vec::as_mut_slice) {
                 *latest = end(read).max(*earliest).min(*latest);
             }
         }
+
         let is_only =
             |(write, value): &&Access<'a>| !has_failed(write) && periods[value].len() == 1;
         let only_writes = writes.iter().filter(is_only).map(|&(write, value)| (value, write));
@@ -492,6 +508,7 @@ impl Returns {
         let mut backwards: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for read in fresh {
             let Operation { node, start, .. } = *read.operation;
+            // Time runs backwards here, so that a query for earlier entries finds the later reads.
             backwards.entry(node).or_default().push((u64::MAX - start, read.latest));
         }
         let timelines =

@@ -52,6 +52,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     let mut random = faults::Random::new(seed, 0);
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     let has = |bug| bugs.contains(&bug);
+    // The leader's changes, and how many of them n3 has copied.
     let mut log = Vec::new();
     let mut copied = 0;
     for step in 0..STEPS + FINAL_STEPS {
@@ -61,6 +62,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
         if !PARTITION.contains(&step) {
             copied = log.len();
         }
+
         let (node, key, draw) = match step.checked_sub(STEPS) {
             Some(read) => (1 + read % 3, read / 3 % KEYS, 0),
             None => (
@@ -77,6 +79,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
             (_, 6) => ("delete", Value::Null),
             _ => ("write", json!(step)),
         };
+
         let mut output = input.clone();
         if f == "read" {
             let has_caught_up = step >= STEPS + FINAL_STEPS / 2;
@@ -89,6 +92,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
             let times = if has(Bug::AppliesTwice) && step % 10 == 0 { 2 } else { 1 };
             log.extend(vec![(key, input.clone()); times]);
         }
+
         let is_ok =
             !is_cut_off || has(if f == "read" { Bug::ReadsWhileCutOff } else { Bug::DropsWrites });
         let completion = if is_ok { ("ok", &output) } else { ("fail", &input) };
@@ -108,6 +112,7 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
     std::fs::write(&file, history).unwrap();
     let options = CheckOptions::default();
     let mut input = CheckInput::from_file(file.path(), &options).unwrap();
+
     for (fault, nodes, steps) in
         [("partition", &["n3"][..], PARTITION), ("kill", &["n1", "n2", "n3"], OUTAGE..OUTAGE)]
     {
@@ -120,6 +125,7 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
         let what = Observed::Asked { from: Nanos(steps.start * STEP_NANOS), is_final: *is_final };
         input.observations.push(Observation { time: Nanos(steps.end * STEP_NANOS - 1), what });
     }
+
     let found = failures(&judge(&input, &options).unwrap().0);
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
     let kinds = BTreeSet::from_iter(found.into_iter().map(|failure| {
@@ -137,6 +143,7 @@ fn each_bug_gives_its_own_kind_and_no_other() {
     let all = &["kv", "set", "counter"][..];
     let asked = [(STEPS..STEPS + FINAL_STEPS, true)];
     let mut wrong = Vec::new();
+
     for (workloads, bugs, expected) in [
         (all, &[ReadsWhileCutOff][..], "stale-read"),
         (all, &[FollowersLag], "stale-read"),
@@ -159,6 +166,7 @@ fn each_bug_gives_its_own_kind_and_no_other() {
             );
         }
     }
+
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
@@ -175,12 +183,14 @@ fn kinds_in(workload: &str, script: &str) -> String {
     let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
     for (number, operation) in (0_u64..).zip(script.split("; ")) {
         let step = STEPS + number * GAP;
+        // Parentheses enclose an inquiry, and braces the final one.
         if operation.starts_with(['(', '{']) {
             asked.push((step..step, operation.starts_with('{')));
         }
         if operation.ends_with([')', '}']) {
             asked.last_mut().unwrap().0.end = step + GAP;
         }
+
         let words = Vec::from_iter(operation.trim_matches(['(', ')', '{', '}']).split(' '));
         let (f, key) = words[1].split_once('@').unwrap_or((words[1], "k"));
         let value: Value = serde_json::from_str(words[2].trim_end_matches(['?', '!'])).unwrap();
@@ -256,10 +266,14 @@ fn stale_reads_explain_an_illegal_order_only_if_it_needs_a_read() {
     let doubtful = "n1 delete null?; n1 write 1; n2 read null; n1 cas [1,2]";
     // Only one of the two can have replaced the 1.
     let competing = "n1 write 1; n1 cas [1,3]?; n1 cas [1,2]; n2 cas [3,4]";
+
     for (script, expected) in [
+        // The stale read of x explains the doubt only if the run also had a final inquiry.
         (format!("{doubtful}; {stale}; {{n1 read@x 7}}"), "stale-read"),
         (format!("{doubtful}; {stale}"), "illegal-order stale-read"),
+        // No stale read is proven.
         (format!("{doubtful}; {{n1 read 2}}"), "illegal-order"),
+        // This conflict needs no read.
         (format!("{competing}; {stale}; {{n1 read@x 7}}"), "illegal-order stale-read"),
     ] {
         assert_eq!(kinds_of_script(&script), expected, "{script}");
@@ -268,6 +282,7 @@ fn stale_reads_explain_an_illegal_order_only_if_it_needs_a_read() {
 
 #[test]
 fn a_deletion_is_lost_only_if_the_key_stays() {
+    // The deletion was only late if n2 shows it afterwards.
     for (later, expected) in [("", "lost-write"), ("; n2 read null", "stale-read")] {
         let script =
             format!("n1 write 1; n1 delete null; (n2 read 1; n2 read 1; n2 read 1){later}");

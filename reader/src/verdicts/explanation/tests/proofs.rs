@@ -130,6 +130,7 @@ fn a_key_that_stays_after_its_deletion_is_said_to_have_returned() {
 #[test]
 fn two_answers_are_marked_only_if_either_may_be_the_wrong_one() {
     for (workload, operations, expected) in [
+        // The change overlaps both reads, so each of them could be right alone.
         (
             "kv",
             "1-2 write 1; 3-9 delete null; 4-5 read null; 6-7 read 1",
@@ -137,6 +138,7 @@ fn two_answers_are_marked_only_if_either_may_be_the_wrong_one() {
         ),
         ("counter", "1-9 add 2; 2-3 read 2; 4-5 read 0", "read → 2 ✗; read → 0 ✗"),
         ("set", "1-9 add 2; 2-3 read [2]; 4-5 read []", "add 2; read → {2} ✗; read → {} ✗"),
+        // The change was acknowledged before both reads, so only the second is wrong.
         ("counter", "1-2 add 2; 3-4 read 2; 5-6 read 0", "read → 2; read → 0 ✗"),
         (
             "set",
@@ -183,6 +185,7 @@ fn with_stale_read(seed: u64) -> (Vec<Call>, usize) {
         if f != "read" {
             values.push(if f == "delete" { Value::Null } else { json!(number) });
         }
+
         let moment = 10_000 + 100 * number;
         let reach = if below(4) == 0 { 1_000 } else { 90 };
         let is_answered = f == "read" || below(10) > 0;
@@ -206,11 +209,14 @@ fn the_wrong_answer_is_always_marked_and_the_other_reads_are_explained() {
         if document.verdict != Verdict::Invalid {
             continue;
         }
+
         let bars = drawn(&document).0.bars;
         let context = format!("seed {seed}, c{stale}: {}", rows(&document));
         let marked = Vec::from_iter(bars.iter().filter(|bar| bar.is_marked));
         assert!(marked.iter().any(|bar| bar.caller == format!("c{stale} → n1")), "{context}");
         proofs_by_marks[usize::from(marked.len() > 1)] += 1;
+
+        // If the proof has the write of a value that a read shows, the drawing must have it too.
         for bar in bars.iter().filter(|bar| marked.len() > 1 || !bar.is_marked) {
             let Some(value) = bar.text.strip_prefix("read → ") else { continue };
             let writes = |text: &str| match value {
@@ -227,8 +233,11 @@ fn the_wrong_answer_is_always_marked_and_the_other_reads_are_explained() {
             let is_drawn = bars.iter().any(|other| writes(&other.text));
             assert_eq!(is_drawn, is_in_proof, "{context}");
         }
+
         assert_eq!(judged_alone(&input, &document).verdict, Verdict::Invalid, "{context}");
     }
+
+    // Both kinds of proof must occur, and most must name a single answer.
     let [one, several] = proofs_by_marks;
     assert!(several >= 10 && one > several, "{proofs_by_marks:?}");
 }

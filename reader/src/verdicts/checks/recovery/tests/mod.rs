@@ -90,6 +90,7 @@ impl Run {
     fn judge<T>(&self, judge: impl Fn(&Facts<'_>) -> T) -> T {
         let mut events: Vec<Event> = Vec::new();
         for (process, (second, operation)) in self.operations.iter().enumerate() {
+            // The words are the function, the keys, the outcome, the answer or error, and the node.
             let words: Vec<&str> = operation.split(' ').collect();
             let steps = words[1].split(',').map(|key| json!(["r", key, null]));
             let input = json!((words[0] == "txn").then(|| Vec::from_iter(steps)));
@@ -105,6 +106,7 @@ impl Run {
         }
         events.sort_by_key(|event| event.time);
         events.iter_mut().zip(0..).for_each(|(event, index)| event.index = index);
+
         judge(&Facts {
             has_revisions: false,
             requested: &["kill".to_owned(), "pause".to_owned()],
@@ -176,9 +178,11 @@ fn other_failures_of_a_key_accuse_nobody() {
     let operations = vec![(1, "delete a ok"), (9, "write b ok"), (9, "read b ok 1")];
     let deleted = Run { operations, ..Run::new() };
     let conflicting = || Run::new().with(10..30, "txn a,b fail conflict");
+
     assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
     let message = conflicting().with(15..16, "txn a ok").check().message;
     assert_eq!(message, "no joint read of the keys a, b succeeded for 19.0 s", "a itself was read");
+
     for (run, why) in [
         (failing(6..18), "the limit counts from the heal"),
         (failing(10..30).with(9..10, "read a ok").with(25..26, "read a ok"), "the relapse ended"),
@@ -265,10 +269,12 @@ fn a_later_fault_does_not_undo_a_missed_limit() {
         late.message,
         "no write through n1 (the first took 15.0 s) within 10.0 s of the heal at 9.0 s"
     );
+
     let proof = late.violations[0].sentences.join(" ");
     for part in ["from 9.0 s, after kill n1, to 50.0 s", "15 of 15 attempts", "`loading` (15)"] {
         assert!(proof.contains(part), "{proof}");
     }
+
     assert_eq!(two_faults().with(10..50, "read b info timeout").result(), "invalid not-served");
     assert_eq!(two_faults().with(10..50, "write b fail not-leader").result(), "invalid not-served");
     let key = || two_faults().with(9..10, "read b ok").with(10..25, "read a fail locked");
@@ -282,6 +288,7 @@ fn a_later_fault_does_not_undo_a_missed_limit() {
 fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
     let empty = || two_faults().with(10..40, "dequeue b fail empty");
     assert_eq!(empty().result(), "unknown not-served");
+
     let failing = |seconds| two_faults().with(seconds, "write b info timeout");
     for (run, why) in [
         (failing(10..19).with(19..20, "write b ok"), "it was in time"),
@@ -298,9 +305,12 @@ fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
 #[test]
 fn only_the_time_that_the_nodes_lost_is_forgiven() {
     for (lost_ms, until, verdict, state) in [
+        // The nodes lose `lost_ms` of each second. Without a loss, 11 s exceed the limit.
         (0, 21, "invalid", RecoveryState::Overdue),
+        // At half speed, 11 s are within the limit and 22 s are not.
         (500, 21, "unknown", RecoveryState::Recovering),
         (500, 32, "invalid", RecoveryState::Overdue),
+        // Nodes that never ran cannot be late.
         (1000, 59, "unknown", RecoveryState::Recovering),
     ] {
         let lost = Nanos(lost_ms * 1_000_000);
@@ -329,6 +339,7 @@ fn a_busy_machine_does_not_explain_lasting_refusals() {
         Run { waits: Some((0..60).map(loss).collect()), ..run }.check()
     };
     let locked = |seconds| Run::new().with(seconds, "read a fail conflict");
+
     for (run, verdict, is_machine_blamed, why) in [
         (locked(10..50), Verdict::Invalid, false, "the nodes answered"),
         (locked(10..50).with(20..21, "read a info timeout"), Verdict::Invalid, false, "one stray"),
@@ -372,10 +383,12 @@ fn a_service_that_has_worked_must_go_on_working() {
     let stalled =
         |seconds, operation| working().with(seconds, operation).with(30..31, "write b ok");
     let timeouts = || stalled(2..14, "write b info timeout");
+
     assert_eq!(
         timeouts().check().message,
         "no write succeeded for 11.0 s, without any fault in effect"
     );
+
     for (run, result, why) in [
         (timeouts(), "invalid not-served", "the first write preceded the work"),
         (Run { is_claimed: false, ..timeouts() }, "unknown not-served", "no limit is claimed"),
@@ -413,6 +426,7 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
             checks[1].hints.len()
         })
     };
+
     let stuck = Run { is_claimed: false, ..Run::new().with(10..21, "read a info timeout") };
     let unhealed = Run { injections: vec![fault("kill", 5, None)], ..Run::new() };
     assert_eq!([hints(Run::new()), hints(stuck), hints(unhealed)], [1, 0, 0]);
@@ -447,6 +461,7 @@ fn function(worked: &'static str, seconds: Range<u64>, fails: &'static str) -> R
 fn a_function_that_worked_must_work_again() {
     let cas = |seconds| function("cas a ok", seconds, "cas a fail no-script");
     let dequeue = |seconds| function("dequeue a ok 1", seconds, "dequeue a fail broken");
+
     assert!(cas(10..21).check().message.starts_with("no cas succeeded within 10.0 s"));
     for (run, result, why) in [
         (cas(10..21).with(10..21, "cas a fail mismatch"), "invalid not-served", "no change"),
@@ -503,10 +518,13 @@ fn functions_that_do_little_without_a_fault_get_a_warning() {
     let refused = |seconds| function("acquire a ok 1", seconds, "acquire a ok");
     for (run, warning, is_expected) in [
         (hanging(0..5), "5 of 6 calls of write timed out", true),
+        // Too few of these timeouts precede the fault.
         (hanging(1..9), "timed out", false),
         (Run::new().with(0..5, "write a info reset"), "errors such as `reset`", true),
+        // A system that has stopped serving altogether is left to the check `recovery`.
         (Run::new().with(10..40, "write a fail down"), "later calls", false),
         (refused(5..30), "but in none of 20 later calls", true),
+        // 19 later calls are one too few.
         (refused(5..29), "later calls", false),
     ] {
         let warnings = run.judge(|facts| power(facts, 0)).warnings.join("\n");

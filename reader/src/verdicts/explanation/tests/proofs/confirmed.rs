@@ -129,6 +129,7 @@ fn with_changed_answer(workload: &str, seed: u64) -> (Vec<Call>, u64) {
         "set" => json!([]),
         _ => json!(""),
     }];
+
     let changed = 6 + below(10);
     let mut calls = Vec::new();
     for number in 0..18 {
@@ -147,6 +148,7 @@ fn with_changed_answer(workload: &str, seed: u64) -> (Vec<Call>, u64) {
                 (f, value, outcome)
             }
         };
+
         let asks_for_one = f == "read" && workload == "set" && below(3) == 0;
         if asks_for_one {
             let element = json!(below(4));
@@ -184,12 +186,14 @@ fn refutation(input: &CheckInput, read: &Operation) -> Option<Vec<String>> {
     };
     let blocked = vec![Blocked { operation: read.index, text: String::new(), why: String::new() }];
     let mut violation = Violation { operations: vec![row(read)], blocked, ..Violation::default() };
+
     let history = &input.history;
     let recording = Recording {
         workload: workloads::by_name(&history.header.workload),
         operations: &history.operations,
         ..Recording::default()
     };
+
     restart_proof(&mut violation, 0, history, &recording, row)?;
     // This sentence only repeats the word of the checker.
     let is_of_checker = violation.sentences.iter().any(|text| text.contains("no such order"));
@@ -224,6 +228,8 @@ fn an_argument_refutes_no_answer_of_a_legal_history_and_marks_the_wrong_one() {
                 argued += u32::from(!text.contains("no such order"));
             }
         }
+
+        // The test needs many histories of both kinds, and most violations must get an argument.
         let counts = format!("{workload}: {legal} legal, {illegal} illegal, {argued} argued");
         assert!(legal > 100 && illegal > 50 && argued * 10 > illegal * 7, "{counts}");
     }
