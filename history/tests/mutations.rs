@@ -287,7 +287,12 @@ fn damaged_histories_are_read_or_refused_with_a_line() {
         let (bytes, options) = input(&mut draw);
         let accepted = checked(number, &bytes, &options).is_ok();
         let format = Format::ALL.iter().position(|format| *format == options.format);
-        counts[format.unwrap_or_default()][usize::from(!accepted)] += 1;
+        let [accepted_count, refused_count] = &mut counts[format.unwrap_or_default()];
+        if accepted {
+            *accepted_count += 1;
+        } else {
+            *refused_count += 1;
+        }
         number += 1;
     }
 

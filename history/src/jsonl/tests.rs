@@ -399,7 +399,7 @@ fn a_line_without_end_is_refused_before_it_is_in_memory() {
     let block = blocks.next(Vec::new()).expect("a block");
     assert!(matches!(block.end, Some(InputEnd::LongLine)));
     assert_eq!(block.bytes.len() as u64, LONGEST_LINE_BYTES);
-    assert!(blocks.next(block.bytes).is_none());
+    assert!(blocks.next(block.bytes).is_none(), "nothing is read after a line that is too long");
 }
 
 #[test]

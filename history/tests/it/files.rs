@@ -54,8 +54,10 @@ fn events(seed: u64, length: usize) -> Vec<Event> {
                 processes[worker] = fresh;
                 fresh += 1;
             }
-            let usual = kind != Kind::Ok;
-            let error = (usual != (draw.below(8) == 0)).then(|| "time\"out\n ✗".to_owned());
+            // Usually only a fail or an info has an error. One event in eight breaks that rule.
+            let is_unusual = draw.below(8) == 0;
+            let has_error = if is_unusual { kind == Kind::Ok } else { kind != Kind::Ok };
+            let error = has_error.then(|| "time\"out\n ✗".to_owned());
             let mut event = Event { index, time: Nanos(time), kind, error, ..invocation };
             if draw.below(4) == 0 {
                 event.value = json!({"b": [draw.below(9)], "a": null});
@@ -196,7 +198,7 @@ fn a_byte_order_mark_is_skipped_and_nothing_else_is() {
     assert!(matches!(read_jsonl("\u{feff}".as_bytes()), Err(HistoryError::Empty)));
 
     let torn = read_jsonl("\u{feff}{\"history\":1,\"workload\":\"kv\"}".as_bytes()).unwrap();
-    assert_eq!(torn.warnings.len(), 1);
+    assert_eq!(torn.warnings.len(), 1, "the header lacks its newline");
 
     let twice = refused(&format!("\u{feff}{marked}"));
     assert!(twice.starts_with("line 1, column 1: this is not a JSON object"), "{twice}");
@@ -257,7 +259,7 @@ fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
     let written: Vec<bool> = events.iter().map(|event| writer.append(event).is_ok()).collect();
     assert_eq!(written.iter().filter(|ok| **ok).count(), 5, "the header is the sixth write");
     let mut output = writer.into_inner();
-    assert_eq!(output.0.len(), 6);
+    assert_eq!(output.0.len(), 6, "one write for the header, and one for each of five events");
     output.1 = 100;
 
     // The disk is full after the header.
@@ -316,7 +318,10 @@ fn what_was_not_stated_is_marked() {
     let read = |header: &str| read_jsonl(format!("{header}\n").as_bytes()).unwrap();
     let silent = read("{\"history\":1,\"workload\":\"kv\"}");
     assert!(silent.initial_assumed && !silent.workload_assumed);
-    assert!(!read("{\"history\":1,\"workload\":\"kv\",\"initial\":null}").initial_assumed);
+    assert!(
+        !read("{\"history\":1,\"workload\":\"kv\",\"initial\":null}").initial_assumed,
+        "an explicit null is a stated value"
+    );
     assert!(
         !History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap().initial_assumed
     );
@@ -455,7 +460,10 @@ fn indexes_and_times_must_agree() {
     assert_eq!(message, "line 3: index 3 after index 4, expected a greater one");
     let message = refused(&with_header(&(line(4, 5, 0) + &line(9, 4, 1))));
     assert_eq!(message, "line 3: index 9 has time 4, which is before the time 5 of index 4");
-    assert!(read_jsonl(with_header(&(line(4, 5, 0) + &line(9, 5, 1))).as_bytes()).is_ok());
+    assert!(
+        read_jsonl(with_header(&(line(4, 5, 0) + &line(9, 5, 1))).as_bytes()).is_ok(),
+        "equal times are allowed"
+    );
 }
 
 #[test]
@@ -487,7 +495,16 @@ fn outcomes_are_what_was_recorded() {
     .unwrap();
     let outcomes: Vec<_> =
         history.operations.iter().map(|operation| (&operation.outcome, operation.end)).collect();
-    assert!(matches!(outcomes[0], (Outcome::Info { index: Some(3), .. }, None)));
-    assert!(matches!(outcomes[1], (Outcome::Fail { index: 4, .. }, Some(4))));
-    assert!(matches!(outcomes[2], (Outcome::Info { index: None, .. }, None)));
+    assert!(
+        matches!(outcomes[0], (Outcome::Info { index: Some(3), .. }, None)),
+        "an info has no end, because it may still take effect"
+    );
+    assert!(
+        matches!(outcomes[1], (Outcome::Fail { index: 4, .. }, Some(4))),
+        "a fail ends with its completion"
+    );
+    assert!(
+        matches!(outcomes[2], (Outcome::Info { index: None, .. }, None)),
+        "an operation without a completion is an info without an index"
+    );
 }

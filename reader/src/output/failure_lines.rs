@@ -99,6 +99,10 @@ mod tests {
         assert_eq!(labelled(&[wrong, stall.clone()], &[cause]), expected);
 
         stall.repeated_line = Some("9 times n1: KeyError: 8".to_owned());
-        assert_eq!(one_line(&stall).matches("KeyError").count(), 1);
+        assert_eq!(
+            one_line(&stall).matches("KeyError").count(),
+            1,
+            "an error that is also the repeated line is quoted once"
+        );
     }
 }

@@ -69,6 +69,9 @@ mod tests {
         let note = |limitation| DiskNote { node: NodeId(1), limitation, time: Nanos(0) };
         let known = note(Limitation::UnknownRange);
         write(&folder, vec![note(Limitation::ForeignSync), known]).unwrap();
-        assert!(matches!(read(&folder), Record::Present(notes) if notes == [known]));
+        assert!(
+            matches!(read(&folder), Record::Present(notes) if notes == [known]),
+            "`ForeignSync` is not a part of this file's format"
+        );
     }
 }

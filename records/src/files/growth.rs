@@ -98,7 +98,10 @@ mod tests {
             let time = Duration::from_secs(seconds);
             Growth::find(NodeId(1), Resource::Descriptors, &samples, time).is_some()
         };
-        assert!(grows(60, |second| second * 10 + second % 2 * 900));
+        assert!(
+            grows(60, |second| second * 10 + second % 2 * 900),
+            "a steady rise counts in spite of spikes"
+        );
         assert!(!grows(0, |_| 0) && !grows(20, |second| second * 10), "too young");
         assert!(!grows(60, |second| second), "too little");
         assert!(!grows(60, |second| 9_000 + second * 10), "too little for its size");

@@ -196,7 +196,7 @@ mod tests {
         }
 
         let (catalog, memory) = read_shared(&merged, "a").unwrap();
-        assert_eq!(catalog, seen(9));
+        assert_eq!(catalog, seen(9), "the larger count wins, and counts are not added");
         assert!(memory.contains("kill") && memory.contains("pause"));
     }
 
@@ -207,6 +207,10 @@ mod tests {
             *shared.touch(system).0 = seen(1);
         }
         shared.trim(300);
-        assert_eq!(Vec::from_iter(shared.systems.keys()), ["a", "c"]);
+        assert_eq!(
+            Vec::from_iter(shared.systems.keys()),
+            ["a", "c"],
+            "a was used again, so b is the oldest"
+        );
     }
 }

@@ -203,7 +203,11 @@ mod tests {
     fn a_group_has_its_handover_and_the_leaders_of_newer_terms() {
         let groups = groups(&timed(split()));
         let leaders: Vec<u16> = groups[&1].leaders.iter().map(|(_, node, _)| node.0).collect();
-        assert_eq!((leaders, groups[&1].handover), (vec![1, 2], None));
+        assert_eq!(
+            (leaders, groups[&1].handover),
+            (vec![1, 2], None),
+            "group 1 exists from the start, so it has no handover"
+        );
         let start = Nanos(3_000_000_000);
         let end = Some(Nanos(6_000_000_000));
         assert_eq!(

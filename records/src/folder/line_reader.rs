@@ -171,7 +171,11 @@ mod tests {
     fn a_long_line_of_a_log_comes_in_pieces() {
         let log = io::repeat(0).take(PIECE_BYTES).chain(&b"panic\nend"[..]);
         let lengths = log_lines(BufReader::new(log)).map(|line| line.unwrap().len() as u64);
-        assert_eq!(Vec::from_iter(lengths), [PIECE_BYTES, 5, 3]);
+        assert_eq!(
+            Vec::from_iter(lengths),
+            [PIECE_BYTES, 5, 3],
+            "the first line is split after one piece, which leaves `panic`"
+        );
     }
 
     /// Reading these zeros would take minutes.

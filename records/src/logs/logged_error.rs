@@ -193,7 +193,10 @@ fn level(line: &str) -> Option<Level> {
     }
 
     for key in LEVEL_KEYS {
-        let fits_format = line.starts_with('{') == key.starts_with('"');
+        // A quoted key belongs to JSON, and any other key to plain text.
+        let is_json = line.starts_with('{');
+        let is_key_of_json = key.starts_with('"');
+        let fits_format = is_json == is_key_of_json;
         if fits_format && let Some((_, rest)) = line.split_once(key) {
             let value = rest.split(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty())?;
             return Some(match value {

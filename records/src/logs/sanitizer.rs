@@ -137,7 +137,11 @@ mod tests {
     fn the_last_log_path_of_a_sanitizer_counts() {
         assert_eq!(sanitizer_log_path("ASAN_OPTIONS", "log_path=a:log_path=b,c=1"), Some("b"));
         assert_eq!(sanitizer_log_path("UBSAN_OPTIONS", "log_path='a b':c=1"), Some("a b"));
-        assert_eq!(sanitizer_log_path("GORACE", "log_path=stderr"), None);
-        assert_eq!(sanitizer_log_path("OPTIONS", "log_path=a"), None);
+        assert_eq!(sanitizer_log_path("GORACE", "log_path=stderr"), None, "stderr is no file");
+        assert_eq!(
+            sanitizer_log_path("OPTIONS", "log_path=a"),
+            None,
+            "no sanitizer reads this variable"
+        );
     }
 }

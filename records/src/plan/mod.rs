@@ -362,7 +362,7 @@ mod tests {
     fn in_an_old_plan_every_client_tries_again() {
         let old = r#"{"pinned_readers":5,"pinned":2,"following":3}"#;
         let clients: ClientCounts = serde_json::from_str(old).unwrap();
-        assert_eq!(clients.single_attempt, 0);
+        assert_eq!(clients.single_attempt, 0, "an old plan has no such field");
         assert_eq!(serde_json::to_string(&clients).unwrap(), old);
     }
 }

@@ -42,7 +42,11 @@ fn indexes_are_kept_only_where_all_are_there_and_increase() {
     let text = "{:process 0, :type :invoke, :f :w, :value 1, :index 5}\n\
                 {:process 1, :type :invoke, :f :w, :value 2, :index 9}\n";
     assert_eq!(indexes(text), (vec![5, 9], vec![]));
-    assert_eq!(indexes(&text.replace(", :index 5", "").replace(", :index 9", "")).0, [0, 1]);
+    assert_eq!(
+        indexes(&text.replace(", :index 5", "").replace(", :index 9", "")).0,
+        [0, 1],
+        "without indexes, the events are numbered from 0"
+    );
     for odd in [
         // An index repeats, goes back, or is missing on one of the lines.
         text.replace(":index 9", ":index 5"),

@@ -312,10 +312,22 @@ fn elle_goes_by_times_where_they_go_back() {
         (history.order, read.start, read.end, history.warnings.len())
     };
 
-    assert_eq!(orders([10, 20, 30, 40]), (Order::Position, 2, Some(3), 0));
-    assert_eq!(orders([7, 7, 7, 7]), (Order::Position, 2, Some(3), 0));
+    assert_eq!(
+        orders([10, 20, 30, 40]),
+        (Order::Position, 2, Some(3), 0),
+        "increasing times agree with the lines"
+    );
+    assert_eq!(
+        orders([7, 7, 7, 7]),
+        (Order::Position, 2, Some(3), 0),
+        "a recorder without a clock leaves the order of the lines"
+    );
     assert_eq!(orders([10, 20, 20, 40]), (Order::Time, 20, Some(40), 1), "they are concurrent");
-    assert_eq!(orders([10, 40, 22, 50]), (Order::Time, 22, Some(50), 1));
+    assert_eq!(
+        orders([10, 40, 22, 50]),
+        (Order::Time, 22, Some(50), 1),
+        "the read began before the write ended"
+    );
     let warning = &read(Format::Elle, &text([10, 40, 22, 50])).warnings[0];
     assert!(warning.starts_with("line 3: the time goes back"), "{warning}");
     let said = refused(Format::Elle, &text([10, 40, 22, 20]));
@@ -390,7 +402,10 @@ fn a_last_number_is_complete_if_no_longer_one_could_be_right() {
         );
         assert_eq!(read(Format::Txt, &text).left_out, is_left_out, "{text}");
     }
-    assert!(!read(Format::Txt, "0 :invoke :write 34\n0 :ok :write 34").left_out);
+    assert!(
+        !read(Format::Txt, "0 :invoke :write 34\n0 :ok :write 34").left_out,
+        "the answer repeats the whole argument"
+    );
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn occurrences(bytes: &[u8], word: &str) -> usize {
 fn every_log_of_etcd_is_read_whole() {
     let Some(folder) = folder() else { return };
     let logs = files(&folder.join("etcd-2.0-register"), "log");
-    assert!(logs.len() >= 52);
+    assert!(logs.len() >= 52, "some logs of the collection are missing");
     for (name, bytes) in logs {
         assert_eq!(Format::detect(&bytes), Some(Format::Log), "{name}");
         let history = read_foreign(&bytes, &options(Format::Log)).unwrap();

@@ -50,7 +50,7 @@ fn logged_errors_are_listed_as_text() {
         [1, 2].map(|time| (time, format!("KeyError: <q> {time}"))),
     );
     let row = "<td>2</td><td>n1</td><td><code>KeyError: &lt;q&gt; 1</code>";
-    assert!(render(&folder).contains(row));
+    assert!(render(&folder).contains(row), "two errors that differ only in a number share a row");
 }
 
 #[test]

@@ -88,7 +88,10 @@ mod tests {
             assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
             assert!(tracing::event_enabled!(target: "drivers::etcd", tracing::Level::DEBUG));
             assert!(tracing::event_enabled!(tracing::Level::DEBUG));
-            assert!(!tracing::event_enabled!(target: "h2::codec", tracing::Level::DEBUG));
+            assert!(
+                !tracing::event_enabled!(target: "h2::codec", tracing::Level::DEBUG),
+                "h2 is a library"
+            );
         });
     }
 }

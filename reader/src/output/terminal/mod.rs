@@ -174,7 +174,12 @@ impl Terminal {
                 state.held_warnings.push(line);
                 return None;
             }
-            state.printed.insert(line.clone()).then_some(line)?
+            // A series prints each distinct line once.
+            let is_new = state.printed.insert(line.clone());
+            if !is_new {
+                return None;
+            }
+            line
         } else {
             status::brief(event, at, state.faults)?
         };

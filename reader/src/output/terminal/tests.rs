@@ -129,9 +129,9 @@ fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
     };
 
     let working = |at| format!("     Working {at} s / 60 s   1,244 op/s   {at} faults so far\n");
-    assert_eq!(shown(false, false), [working(15), working(30)]);
-    assert!(shown(true, false).is_empty());
-    assert_eq!(shown(true, true).len(), 41);
+    assert_eq!(shown(false, false), [working(15), working(30)], "a log gets one line every 15 s");
+    assert!(shown(true, false).is_empty(), "a terminal shows all of it on the live line");
+    assert_eq!(shown(true, true).len(), 41, "verbose output keeps the 40 faults and the heal");
 }
 
 #[test]
@@ -155,7 +155,11 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
         "     Warning power-loss cannot be tested: there is no /dev/fuse",
     ];
     assert_eq!(Vec::from_iter(lines), expected);
-    assert_eq!(status::omissions(&plan, true, false).len(), 4);
+    assert_eq!(
+        status::omissions(&plan, true, false).len(),
+        4,
+        "verbose output has a line for each omission"
+    );
     assert_eq!(status::omissions(&plan, false, true).len(), 2, "a series plays `starve` too");
 }
 
@@ -418,7 +422,10 @@ fn a_series_keeps_no_progress_and_repeats_no_line() {
     assert_eq!(words, ["Planning", "Seeding", "Naming", "Omitting", "Stopping"]);
     assert_eq!(state.release_warnings(true), ["     Warning n3 did not answer for 4 s"]);
     terminal.show(&mut state, Duration::ZERO, &Event::Warning("beside a failure".to_owned()));
-    assert!(state.release_warnings(false).is_empty() && state.release_warnings(true).is_empty());
+    assert!(
+        state.release_warnings(false).is_empty() && state.release_warnings(true).is_empty(),
+        "warnings that are not released are dropped for good"
+    );
 }
 
 #[test]

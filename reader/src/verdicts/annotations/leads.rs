@@ -236,7 +236,11 @@ mod tests {
 
     #[test]
     fn an_error_is_a_lead_if_it_is_new_and_outlasts_the_recovery() {
-        assert_eq!(count("ERROR stuck", 6..20, |_| true), 1);
+        assert_eq!(
+            count("ERROR stuck", 6..20, |_| true),
+            1,
+            "the error begins in the fault and never stops"
+        );
         // Four errors exceed the limit. In each of the other cases, the text says why it is no lead.
         assert_eq!(count("ERROR w\nERROR x\nERROR y\nERROR z", 6..20, |_| true), LEAD_LIMIT);
         assert_eq!(count("INFO no error", 6..20, |_| true), 0);

@@ -148,6 +148,10 @@ mod tests {
         let mut document = VerdictDocument::of("run", vec![crashes]);
         complete_origin(&mut document, &Evidence { receipts, ..Evidence::of(facts) });
         assert!(document.checks[0].warnings.concat().starts_with("before that, n2 was killed"));
-        assert_eq!(ShownChecks::new(&document.checks).all_warnings().count(), 0);
+        assert_eq!(
+            ShownChecks::new(&document.checks).all_warnings().count(),
+            0,
+            "the summary does not show it as a warning"
+        );
     }
 }

@@ -189,10 +189,18 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
     assert!(!check.hints[0].contains("`--time`"), "{check:?}");
 
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 ok", "5 write n1 n1 fail a"]);
-    assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 0));
+    assert_eq!(
+        (check.verdict, check.warnings.len()),
+        (Verdict::Valid, 0),
+        "one success of each function is enough"
+    );
 
     let few = [&["3 read n1 n1 ok", "4 write n1 n1 ok"][..], &["5 write n1 n1 fail a"; 7]].concat();
-    assert_eq!((judge(&few).verdict, judge(&few).warnings.len()), (Verdict::Valid, 1));
+    assert_eq!(
+        (judge(&few).verdict, judge(&few).warnings.len()),
+        (Verdict::Valid, 1),
+        "seven errors in nine operations deserve a warning"
+    );
 }
 
 #[test]

@@ -178,7 +178,9 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
 
     // Wrong answers are the gravest, but come last if the model that judged them is not available here.
     failed.sort_by_key(|trial| {
-        (trial.failure.kind == StateFailureKind::WrongAnswer) != has_own_model
+        let is_wrong_answer = trial.failure.kind == StateFailureKind::WrongAnswer;
+        // `false` sorts first.
+        if has_own_model { !is_wrong_answer } else { is_wrong_answer }
     });
     if let [first, further @ ..] = &failed[..] {
         check = with_failure(check, first, has_own_model);
@@ -318,7 +320,11 @@ mod tests {
         );
 
         let check = last_check(vec![unknown(), TrialResult::Started], true);
-        assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
+        assert_eq!(
+            (check.verdict, check.warnings.len()),
+            (Verdict::Valid, 1),
+            "one start is enough, and the doubt remains as a warning"
+        );
         assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
 
         // A failure that could not be confirmed prevents a pass, whatever the other states showed.
@@ -374,8 +380,11 @@ mod tests {
         };
 
         assert!(suspects_kill("before sync a", CrashState::WHOLE));
-        assert!(!suspects_kill("before sync a", 0));
-        assert!(!suspects_kill("during write a", CrashState::WHOLE));
+        assert!(
+            !suspects_kill("before sync a", 0),
+            "this state lacks unsynced writes, which a kill would keep"
+        );
+        assert!(!suspects_kill("during write a", CrashState::WHOLE), "this state has a torn write");
     }
 
     #[test]

@@ -210,7 +210,11 @@ mod tests {
             "read k1 through n1, asked at 0.000002 s, found revision 6; write k1 through n2 had made 7, answered at 0.000001 s"
         );
         assert_eq!(check.facts["contradictions"].as_array().unwrap().len(), 1);
-        assert_eq!(verdict(&[write(0, 10, 7), read(20, 30, 7)]), Verdict::Valid);
+        assert_eq!(
+            verdict(&[write(0, 10, 7), read(20, 30, 7)]),
+            Verdict::Valid,
+            "a read may find the same revision"
+        );
         assert_eq!(verdict(&[read(0, 10, 7), read(20, 30, 6)]), Verdict::Invalid, "also of reads");
     }
 
@@ -220,7 +224,11 @@ mod tests {
         for begin in [0, 9, 10] {
             assert_eq!(verdict(&[write(0, 10, 7), read(begin, 30, 6)]), Verdict::Valid, "{begin}");
         }
-        assert_eq!(verdict(&[write(0, 10, 7), read(11, 30, 6)]), Verdict::Invalid);
+        assert_eq!(
+            verdict(&[write(0, 10, 7), read(11, 30, 6)]),
+            Verdict::Invalid,
+            "this read began after the write had ended"
+        );
     }
 
     #[test]

@@ -247,7 +247,11 @@ mod tests {
             let fault = ShardEvent::Fault { id: 1, prepared, in_transit: false };
             shards(&timed([fault]), 3).warnings.len()
         };
-        assert_eq!([warnings(0), warnings(1)], [1, 0]);
+        assert_eq!(
+            [warnings(0), warnings(1)],
+            [1, 0],
+            "only a fault that met a prepared transaction tests the commit protocol"
+        );
     }
 
     #[test]

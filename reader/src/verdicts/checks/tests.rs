@@ -121,7 +121,7 @@ const SERVED: [(&str, u16, u64, u64, Kind); 6] = [
 fn only_an_unexplained_exit_is_a_crash() {
     let empty = history(&[]);
     let judge = |observations: &[Observation]| crashes(&facts(&empty, &[], observations, &[]));
-    assert_eq!(judge(&[]).verdict, Verdict::Unknown);
+    assert_eq!(judge(&[]).verdict, Verdict::Unknown, "nothing was recorded of the nodes");
     let ready = seen(0, Observed::Ready { node: NodeId(2) });
     for (cause, expected) in [
         (ExitCause::Fault, Verdict::Valid),
@@ -382,7 +382,11 @@ fn a_run_that_was_cut_short_is_not_covered() {
 
     let mut unread = history(&[&SERVED[..], &[("read", 1, 15, 16, Kind::Info)]].concat());
     let phases = [work, reads, stop].map(|(at, phase)| seen(at, Observed::Phase { phase }));
-    assert_eq!(coverage(&facts(&unread, &[], &phases, &[])).0.verdict, Verdict::Valid);
+    assert_eq!(
+        coverage(&facts(&unread, &[], &phases, &[])).0.verdict,
+        Verdict::Valid,
+        "another final read of the same key was answered"
+    );
     unread.operations.last_mut().unwrap().key = Some("lost".into());
     let message = coverage(&facts(&unread, &[], &phases, &[])).0.message;
     assert!(message.starts_with("no node answered the final reads of some key"), "{message}");
@@ -400,7 +404,11 @@ fn that_no_leader_changed_is_told_only_where_somebody_says_who_leads() {
     let role = Role::Leader;
     let status =
         Observed::Status { node, role, term: 1, leader: None, commit: 0, last: 0, counters: None };
-    assert_eq!((warnings(&[]), warnings(&[seen(1, status)])), (0, 1));
+    assert_eq!(
+        (warnings(&[]), warnings(&[seen(1, status)])),
+        (0, 1),
+        "the warning needs a node that reports its role"
+    );
 }
 
 #[test]
@@ -427,7 +435,10 @@ fn changes_of_leader_are_counted_once() {
 
     let (check, coverage) = coverage(&facts(&served, &[], &observations, &[]));
     assert_eq!(check.verdict, Verdict::Valid);
-    assert_eq!(coverage.leader_changes, 2);
+    assert_eq!(
+        coverage.leader_changes, 2,
+        "the leader changes at 6 s and at 12 s; an old term and a second term of n2 do not count"
+    );
     assert_eq!(coverage.reads_across_leader_change, 3);
 }
 
@@ -569,9 +580,17 @@ fn restart_on_is_suggested_only_after_a_plain_exit() {
     };
     let traceback =
         "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
-    assert_eq!(hints(leads(2, 1), "lost the lease"), 1);
-    assert_eq!(hints(leads(2, 1), traceback), 0);
-    assert_eq!(hints(exit(ExitCause::Fault), "no coordinator"), 1);
+    assert_eq!(
+        hints(leads(2, 1), "lost the lease"),
+        1,
+        "a leader that loses its lease may exit on purpose"
+    );
+    assert_eq!(hints(leads(2, 1), traceback), 0, "an uncaught exception is no plain exit");
+    assert_eq!(
+        hints(exit(ExitCause::Fault), "no coordinator"),
+        1,
+        "a node may exit on purpose after the loss of another"
+    );
 }
 
 #[test]

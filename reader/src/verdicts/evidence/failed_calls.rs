@@ -111,6 +111,9 @@ mod tests {
         let check = calls.add_to(Check::new("crashes", Verdict::Valid, ""));
         let warning = "2 calls of AppendEntries by peers failed in n1, n3 with UNKNOWN: no key 3";
         assert_eq!(check.warnings, [warning]);
-        assert_eq!(check.facts["failed_calls"][1]["count"], 1);
+        assert_eq!(
+            check.facts["failed_calls"][1]["count"], 1,
+            "the call with UNAVAILABLE is counted, although it gives no warning"
+        );
     }
 }

@@ -264,7 +264,7 @@ mod tests {
         let stop = &injections(&[Receipt { how, ..receipt("kill", &json!({})) }], &[])[0];
         assert_eq!(stop.caption(), "n2 told to stop");
         assert_eq!(stop.detail, "orderly-stop n2");
-        assert!(!stop.tests_crashes());
+        assert!(!stop.tests_crashes(), "a node that stops in order has no crash to recover from");
     }
 
     #[test]
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn a_fault_without_a_receipt_does_not_count() {
         let found = injections(&[], &[event(3, "start"), event(9, "end")]);
-        assert_eq!(found.len(), 1);
+        assert_eq!(found.len(), 1, "the start and the end are one fault");
         assert_eq!(found[0].end, Some(Nanos(9)));
         assert_eq!(found[0].detail, "n2");
         assert_eq!(found[0].ineffective.as_deref(), Some(NO_RECEIPT));
@@ -346,6 +346,10 @@ mod tests {
     fn only_the_receipt_says_that_a_fault_was_healed() {
         let receipt = receipt("kill", &json!({}));
         let found = injections(&[receipt], &[event(3, "start"), event(9, "end")]);
-        assert_eq!((found.len(), found[0].end), (1, None));
+        assert_eq!(
+            (found.len(), found[0].end),
+            (1, None),
+            "the history has an end event even if healing failed"
+        );
     }
 }

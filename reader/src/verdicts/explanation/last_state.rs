@@ -69,7 +69,8 @@ impl<'a> LastState<'a> {
             _ => None,
         };
         let change = change.unwrap_or(latest);
-        let replacement = replacement.filter(|_| !follows_source(change));
+        // The replacement is needed only if the source does not already precede the change.
+        let replacement = if follows_source(change) { None } else { replacement };
         let source = source.filter(|source| !seen.is_null() && is_usable(source));
         Some(Self { source, replacement, change, read })
     }

@@ -72,10 +72,18 @@ mod tests {
         let text = line(CheckName::Assertions, &near).unwrap();
         assert!(text.starts_with("n1 ended (exit code 3) 3"), "{text}");
         assert!(text.contains("`restart_on` allows. It is one of 2 exits"), "{text}");
-        assert_eq!(line(CheckName::Crashes, &near), None);
+        assert_eq!(
+            line(CheckName::Crashes, &near),
+            None,
+            "for a crash, the exit is the failure itself"
+        );
 
         let far = [(1, "n1", "permitted"), (29, "n1", "fault"), (31, "n1", "permitted")];
-        assert_eq!(line(CheckName::Assertions, &far), None);
+        assert_eq!(
+            line(CheckName::Assertions, &far),
+            None,
+            "these exits are long ago, injected, or after the failure"
+        );
         assert!(line(CheckName::Replicas, &far).is_some(), "a replica keeps its damage");
     }
 }

@@ -59,10 +59,10 @@ pub fn scene(
     // The proof of a loss goes on to the final reads, long after the first sign.
     let is_proved_later =
         check.violations.first().is_some_and(|proof| !proof.operations.is_empty());
-    let to = failure
-        .time
-        .filter(|time| is_proved_later && from <= *time)
-        .map_or(to, |time| time.min(to));
+    let to = match failure.time {
+        Some(first_sign) if is_proved_later && from <= first_sign => first_sign.min(to),
+        _ => to,
+    };
 
     // A divergence may have begun at any time since the nodes last agreed.
     let is_divergence = check.reason() == Some(Reason::DifferentStates);

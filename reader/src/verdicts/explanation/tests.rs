@@ -151,10 +151,14 @@ fn a_leader_is_deposed_only_after_another_was_seen() {
 #[test]
 fn a_role_that_was_not_observed_is_not_stated() {
     let roles = |polls: &[_]| explain("kv", "write 41; read null", polls).roles.len();
-    assert_eq!(roles(&[(0, "n2", "follower", 1)]), 1);
-    assert_eq!(roles(&[(0, "n2", "follower", 1), (1, "n2", "silent", 0)]), 0);
-    assert_eq!(roles(&[(20, "n2", "follower", 1)]), 0);
-    assert_eq!(roles(&[(0, "n2", "running", 0)]), 0);
+    assert_eq!(roles(&[(0, "n2", "follower", 1)]), 1, "the role was polled before the read");
+    assert_eq!(
+        roles(&[(0, "n2", "follower", 1), (1, "n2", "silent", 0)]),
+        0,
+        "the node fell silent after its last poll"
+    );
+    assert_eq!(roles(&[(20, "n2", "follower", 1)]), 0, "the only poll came after the read");
+    assert_eq!(roles(&[(0, "n2", "running", 0)]), 0, "`running` is no role");
 }
 
 fn partition(start_ms: u64) -> Injection {
@@ -436,7 +440,10 @@ fn of_many_faults_three_are_named_and_the_rest_summed_up() {
 
     let origin = json!(origin(&injections, &receipts));
     assert_eq!(origin["fault"].as_str().unwrap().lines().count(), 3);
-    assert_eq!(origin["others"], "kill ×17, power-loss ×1, wipe ×1.");
+    assert_eq!(
+        origin["others"], "kill ×17, power-loss ×1, wipe ×1.",
+        "of 22 faults, the three that are named are left out"
+    );
     assert_eq!(origin["restarts"], "n1 ×1, last 22.0 ms before.");
     let lost = "n3 ×1, last 22.0 ms before (the fault wipe).";
     assert_eq!(origin["lost"], lost, "n1 lost its unsynced data before the write was made");

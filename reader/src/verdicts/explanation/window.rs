@@ -169,7 +169,9 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
             };
             let from = violation.and_then(|number| confirmations[number]).unwrap_or_default();
             let earliest = example.and_then(|example| earliest_alike(example, answers, from));
-            let is_earlier = |found: &FailureEvidence| Some(found.seen_wrong()) <= failure.time;
+            let is_earlier = |found: &FailureEvidence| {
+                failure.time.is_some_and(|time| found.seen_wrong() <= time)
+            };
             let Some(evidence) = earliest.filter(is_earlier) else { return };
             stored.push(StoredEvidence { violation, evidence: evidence.clone() });
             evidence

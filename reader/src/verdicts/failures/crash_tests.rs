@@ -99,7 +99,7 @@ fn an_error_that_the_node_survived_names_no_crash() {
         );
     }
 
-    // These signals are how a program ends itself, so the line before them is its error.
+    // A fatal record is the error before any signal. A plain error record is so only before an abort.
     assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · function unknown");
     assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · function unknown");
 
@@ -128,7 +128,7 @@ fn the_id_of_one_crash_never_accepts_another_with_the_same_former_id() {
     let [bare, traced] = ["elected".to_owned(), trace("cpp-signal")]
         .map(|output| crash(&output, Some(libc::SIGSEGV)));
     assert_eq!(bare.former_ids[0], traced.former_ids[0]);
-    assert!(!bare.shares_id(&traced));
+    assert!(!bare.shares_id(&traced), "a former id that two crashes share must not join them");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_cause_without_own_frames_has_those_of_its_wrapper() {
 fn a_long_report_is_recorded_with_its_cause() {
     let frames = "\tat db.Loop.run(Loop.java:1)\n".repeat(1_000);
     let output = trace("java-wrapped").replace("Caused by", &format!("{frames}Caused by"));
-    assert!(recorded(&output).len() < 400);
+    assert!(recorded(&output).len() < 400, "the thousand frames are cut");
     assert_eq!(name(&output, None), name(&trace("java-wrapped"), None));
 }
 

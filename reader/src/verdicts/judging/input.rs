@@ -265,6 +265,9 @@ mod tests {
         let rest = Box::new(std::io::repeat(b'y'));
         let mut endless = Input { beginning: b"y".to_vec(), rest, size: 0 };
         assert!(detect(Path::new(STDIN), &mut endless).is_err());
-        assert_eq!(endless.beginning, b"y");
+        assert_eq!(
+            endless.beginning, b"y",
+            "an input that cannot be a history is not read further"
+        );
     }
 }

@@ -40,18 +40,20 @@ fn a_run_fails_passes_or_does_not_test() {
         ("stale-read", "", "need", Untested),
         // The run names this kind as untested.
         ("raft-kept-tail", "", "", Untested),
+        // A crash prevents a pass only if the run then lacks too much to have shown the failure.
         ("stale-read", "crash!", "", Passed),
         ("stale-read", "crash", "coverage", Passed),
         ("stale-read", "crash!", "coverage", Untested),
         ("stale-read crash", "crash!", "coverage", Passed),
         ("stale-read", "crash", "coverage kill", Untested),
         ("stale-read", "crash", "coverage recovery", Untested),
+        // A later failure prevents a pass if it may be the sought one under another name.
         ("stale-read", "lost-write", "", Passed),
-        // The later failure may be the same one under another name.
         ("stale-read", "missed-write+", "", Untested),
         ("lost-write", "stale-read", "", Passed),
         ("lost-write", "missed-write", "", Untested),
         ("lost-write", "missed-write+", "", Passed),
+        // A missed write recurs as a loss, or as a stale read if it had all resting keys.
         ("missed-write", "lost-write", "", Failed),
         ("missed-write", "stale-read", "", Untested),
         ("missed-write+", "stale-read", "", Failed),

@@ -73,6 +73,10 @@ mod tests {
     #[test]
     fn only_old_releases_revoke_leases_wrongly() {
         assert!(lease_bug("3.4.23").unwrap().ends_with("3.4.31"));
-        assert_eq!(["3.4.31", "3.5.13", "3.6.0"].map(lease_bug), [None, None, None]);
+        assert_eq!(
+            ["3.4.31", "3.5.13", "3.6.0"].map(lease_bug),
+            [None, None, None],
+            "these releases have the fix"
+        );
     }
 }

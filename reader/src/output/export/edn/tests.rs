@@ -229,7 +229,11 @@ fn knossos_gets_the_initial_value_and_the_argument_of_each_write() {
     let write = ":type :ok, :process 1, :f :write, :value 0, :key \"a\", :initial? true}";
     assert!(lines[1].ends_with(write), "{lines:?}");
     assert!(lines[3].contains(":type :ok, :process 0, :f :write, :value 1,"), "{lines:?}");
-    assert_eq!(read_again(&export.text, false).operations.len(), 1);
+    assert_eq!(
+        read_again(&export.text, false).operations.len(),
+        1,
+        "the reader does not count the initial write as an operation"
+    );
 }
 
 #[test]
@@ -246,7 +250,7 @@ fn what_other_checkers_miss_gets_a_warning() {
         (("append", r#","consistency":"serializable""#, "txn - [] []"), Some("`serializable`")),
     ] {
         let warnings = edn(&history(row, None, |at| at, 0), None).expect("an export").warnings;
-        assert_eq!(warnings.len(), expected.iter().len(), "{warnings:?}");
+        assert_eq!(warnings.len(), usize::from(expected.is_some()), "{warnings:?}");
         assert!(expected.is_none_or(|part| warnings[0].contains(part)), "{warnings:?}");
     }
 }

@@ -71,7 +71,7 @@ mod tests {
         let hundred: Vec<u64> = (1..=100).collect();
         assert_eq!(quantile(&hundred, 50), Some(50));
         assert_eq!(quantile(&hundred, 99), Some(99));
-        assert_eq!(quantile(&[7], 99), Some(7));
+        assert_eq!(quantile(&[7], 99), Some(7), "a single value is every quantile");
         assert_eq!(quantile(&[], 50), None);
     }
 }

@@ -218,8 +218,12 @@ mod tests {
         ];
 
         let (lanes, lane_of) = lanes(all.iter(), Clock::default());
-        assert_eq!(lanes.len(), 2);
-        assert_eq!(lanes[1].processes, [1, 2]);
+        assert_eq!(lanes.len(), 2, "process 0 overlaps both others");
+        assert_eq!(
+            lanes[1].processes,
+            [1, 2],
+            "process 1 never ends its last operation, and process 2 takes its place"
+        );
         assert_eq!(lane_of[&2], 1);
     }
 
@@ -237,7 +241,11 @@ mod tests {
         let (lanes, lane_of) = lanes_of_clients(&clients, all.iter(), Clock::default());
 
         let processes = Vec::from_iter(lanes.into_iter().map(|lane| lane.processes));
-        assert_eq!(processes, [vec![0, 4], vec![1, 3], vec![2]]);
+        assert_eq!(
+            processes,
+            [vec![0, 4], vec![1, 3], vec![2]],
+            "each client has a lane, and process 2 belongs to no client"
+        );
         assert_eq!(lane_of, BTreeMap::from([(0, 0), (4, 0), (1, 1), (3, 1), (2, 2)]));
     }
 

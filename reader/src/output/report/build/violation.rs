@@ -31,7 +31,8 @@ pub(super) fn panels(
     let workload = history.and_then(|history| workloads::by_name(&history.header.workload));
     let is_register =
         workload.is_some_and(|workload| workload.properties().object == Object::Register);
-    let value_after = |index| find(index).filter(|_| is_register).map(describe_value_after);
+    let value_after =
+        |index| if is_register { find(index).map(describe_value_after) } else { None };
 
     let Some(gravest) = verdict.gravest_check().filter(|check| !check.violations.is_empty()) else {
         return Vec::new();

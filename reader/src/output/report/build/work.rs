@@ -104,7 +104,11 @@ mod tests {
             seen(12, Observed::Phase { phase: Phase::Settle }),
         ];
 
-        assert_eq!(work_phase(&observations), Some(Nanos(4)..Nanos(9)));
+        assert_eq!(
+            work_phase(&observations),
+            Some(Nanos(4)..Nanos(9)),
+            "the work counts from the lowered rate until the heal"
+        );
         assert_eq!(work_phase(&observations[..2]), None, "a killed run has no end");
     }
 }

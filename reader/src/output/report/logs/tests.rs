@@ -45,7 +45,7 @@ fn a_shape_ignores_numbers_ids_and_colours() {
     let plain = of("12:00:01.5 INFO vote for 8e9e05c5 in [1, 2]");
     assert_eq!(plain, of("9:30:59.25 \x1b[32mINFO\x1b[0m vote for a7 in [10]"));
     assert_ne!(plain, of("12:00:01.5 INFO vote against 8e9e05c5 in [1, 2]"));
-    assert_eq!(shape(b"ab\0"), shape(b"cd\xff"));
+    assert_eq!(shape(b"ab\0"), shape(b"cd\xff"), "all binary lines have one shape");
 }
 
 #[test]
@@ -89,9 +89,16 @@ fn unusual_lines_are_marked_and_routine_lines_are_folded() {
 
     let is_folded = |text| {
         let before = section.split_once(text).unwrap().0;
-        before.rfind("<details>") > before.rfind("</details>")
+        match (before.rfind("<details>"), before.rfind("</details>")) {
+            (Some(opened), Some(closed)) => opened > closed,
+            (opened, _) => opened.is_some(),
+        }
     };
-    assert_eq!(["tick 2800", "tick 2820", "tick 2839"].map(is_folded), [false, true, false]);
+    assert_eq!(
+        ["tick 2800", "tick 2820", "tick 2839"].map(is_folded),
+        [false, true, false],
+        "of a routine message, only the first and the last line are open"
+    );
     assert!(page.contains(r#"[9000000,0,"stops"]"#), "the whole run has every line");
 }
 

@@ -100,7 +100,11 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
     // The other messages that are kept are the latest.
     assert!(messages[0].content.text.len() < 160 && messages[1].sent.0 > 14_000 * MS);
     let counted: u64 = messages.iter().map(|message| 1 + message.skipped).sum();
-    assert_eq!((counted, window.total), (20_001, 20_001));
+    assert_eq!(
+        (counted, window.total),
+        (20_001, 20_001),
+        "each message is either kept or counted as skipped"
+    );
 }
 
 #[test]

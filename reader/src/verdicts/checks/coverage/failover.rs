@@ -301,18 +301,34 @@ mod tests {
             (check.verdict, check.warnings.len())
         };
 
-        assert_eq!(judged(false, &leaders[..1]), (Verdict::Valid, 1));
-        assert_eq!(judged(true, &leaders[..1]), (Verdict::Valid, 0));
-        assert_eq!(judged(false, &leaders), (Verdict::Unknown, 0));
+        assert_eq!(
+            judged(false, &leaders[..1]),
+            (Verdict::Valid, 1),
+            "one leader throughout deserves a warning"
+        );
+        assert_eq!(
+            judged(true, &leaders[..1]),
+            (Verdict::Valid, 0),
+            "without a failover, one leader is expected"
+        );
+        assert_eq!(
+            judged(false, &leaders),
+            (Verdict::Unknown, 0),
+            "the leader changed, but not within the partition"
+        );
         assert_eq!(judged(true, &leaders), (Verdict::Valid, 1), "the statement is false");
     }
 
     #[test]
     fn leader_changes_are_unknown_if_no_node_ever_led() {
         let mut document = VerdictDocument::provisional("run");
-        assert_eq!(document.leader_changes(), Some(0));
+        assert_eq!(
+            document.leader_changes(),
+            Some(0),
+            "without the check, the count is taken as it is"
+        );
         document.checks.push(judged(None, &[]));
-        assert_eq!(document.leader_changes(), None);
+        assert_eq!(document.leader_changes(), None, "the check saw no leader");
     }
 
     #[test]
@@ -327,14 +343,26 @@ mod tests {
             let plan = plan(Pacing { may_omit, ..Pacing::default() });
             required_classes(&plan, &injections(receipts, &[]), &[])[1].join(" ")
         };
-        assert_eq!(omitted(true, &receipts), "kill");
-        assert_eq!(omitted(true, &receipts[..2]), "kill slow");
+        assert_eq!(
+            omitted(true, &receipts),
+            "kill",
+            "kill had no turn, and slow had two attempts in vain"
+        );
+        assert_eq!(
+            omitted(true, &receipts[..2]),
+            "kill slow",
+            "one attempt in vain is not a fair turn"
+        );
         assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
-        assert_eq!(omitted(false, &receipts), "");
+        assert_eq!(omitted(false, &receipts), "", "the user named the classes");
 
         let exploring = plan(Pacing { may_omit: true, explores: true, ..Pacing::default() });
         let overlapping = injections(&receipts, &[]);
-        assert_eq!(required_classes(&exploring, &overlapping, &[])[1], ["kill", "slow"]);
+        assert_eq!(
+            required_classes(&exploring, &overlapping, &[])[1],
+            ["kill", "slow"],
+            "an attempt that overlaps another fault is not fair"
+        );
     }
 
     #[test]

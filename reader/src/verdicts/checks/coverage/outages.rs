@@ -138,6 +138,10 @@ mod tests {
         let warning = never_synced(&[first, loss(json!([disk("n4", 9, 1)]))]).unwrap();
         // n2 synced, n3 wrote nothing, and n4 synced before the second loss.
         assert!(warning.starts_with("n1 wrote data but made no sync"), "{warning}");
-        assert_eq!(never_synced(&[loss(json!([disk("n1", 9, 1)]))]), None);
+        assert_eq!(
+            never_synced(&[loss(json!([disk("n1", 9, 1)]))]),
+            None,
+            "the only node has synced"
+        );
     }
 }

@@ -190,7 +190,11 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
     }
 
     let bank = judge("bank", "15 transfer {}; 90 read []", &[fault("power-loss", 3, 20)]);
-    assert_eq!((&bank.facts["durability"], bank.verdict), (&json!("untested"), Verdict::Valid));
+    assert_eq!(
+        (&bank.facts["durability"], bank.verdict),
+        (&json!("untested"), Verdict::Valid),
+        "`bank` cannot show a lost write"
+    );
 }
 
 #[test]

@@ -51,7 +51,9 @@ impl<'a> WriteTrace<'a> {
         // Only faults are judged by these periods, so a run without faults skips the work.
         let operations =
             if facts.injections.is_empty() { &[][..] } else { &facts.history.operations[..] };
-        for operation in operations.iter().filter(|operation| Some(operation.invoked) >= work) {
+        let is_of_work =
+            |operation: &&Operation| work.is_none_or(|start| operation.invoked >= start);
+        for operation in operations.iter().filter(is_of_work) {
             if facts.changed_nothing(operation) {
                 // Its answer may still depend on the state.
                 trace.last_whole_read = Some(operation.invoked);

@@ -55,7 +55,9 @@ fn unanswered(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<String
     let mut all = 0;
     let mut errors = Vec::new();
     for call in calls {
-        if completed(call).is_none_or(|end| first_fault.is_some_and(|fault| fault <= end)) {
+        let Some(end) = completed(call) else { continue };
+        let may_have_met_fault = first_fault.is_some_and(|began| began <= end);
+        if may_have_met_fault {
             continue;
         }
         all += 1;

@@ -28,7 +28,10 @@ pub(crate) fn has_result(run: &ProgramRun) -> bool {
 
 /// Judges how the programs ended. Returns `None` if no program ran.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
-    runs(statements).next()?;
+    let has_run = runs(statements).next().is_some();
+    if !has_run {
+        return None;
+    }
 
     let mut breaches = Vec::new();
     let mut doubts = Vec::new();

@@ -74,7 +74,10 @@ impl Acknowledgements {
             RaftRequest::Vote { last } => return self.judge_vote(message, last, results),
             RaftRequest::Append { previous, count, last, .. } => (previous, count, last),
         };
-        if answer.matched.is_some() && !std::mem::replace(&mut self.has_match_indexes, true) {
+
+        // From the first match index on, only match indexes count. Forget what was inferred without them.
+        if answer.matched.is_some() && !self.has_match_indexes {
+            self.has_match_indexes = true;
             self.followers.values_mut().for_each(|following| following.acknowledged = None);
         }
 
@@ -134,7 +137,8 @@ impl Acknowledgements {
         let judges_tail = results.judges(KeptTail, node);
         let judges_loss = results.judges(ForgottenEntries, node);
         let Some(guesses) = self.find_lag(last, least) else { return };
-        let rule = match last.index.saturating_add(self.base.shift()) >= least.index {
+        let is_long_enough = last.index.saturating_add(self.base.shift()) >= least.index;
+        let rule = match is_long_enough {
             true if judges_tail => KeptTail,
             false if judges_loss => ForgottenEntries,
             _ => return,

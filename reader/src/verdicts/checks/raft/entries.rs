@@ -151,9 +151,9 @@ fn judge_completeness(
             let messages = vec![known.message, announcement, new.message];
             // If the commit index counts from another base, the entry at exactly that index may be uncommitted.
             let is_off_by_one = known.position.index == commit;
-            let guesses = Vec::from_iter(
-                commits.base.guess(RaftField::LeaderCommit).filter(|_| is_off_by_one),
-            );
+            let guess =
+                if is_off_by_one { commits.base.guess(RaftField::LeaderCommit) } else { None };
+            let guesses = Vec::from_iter(guess);
             return results.accuse(Violation {
                 rule: CommittedEntryLost,
                 node: leader,

@@ -179,6 +179,10 @@ mod tests {
 
         let keys = ["1", "2"].map(str::to_owned);
         let window = stuck_since(&history.unwrap().operations, &keys, Nanos(6));
-        assert_eq!(window, Some((Nanos(2), Nanos(5))));
+        assert_eq!(
+            window,
+            Some((Nanos(2), Nanos(5))),
+            "key 2 last succeeded in the operation invoked at 2, and first failed at 5"
+        );
     }
 }

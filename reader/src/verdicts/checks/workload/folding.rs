@@ -188,7 +188,9 @@ impl Folding<'_> {
                 continue;
             };
             let key = keys.entry(all[first].key.as_deref()).or_default();
-            key.untold.extend(is_untold(place).then_some(place));
+            if is_untold(place) {
+                key.untold.push(place);
+            }
         }
 
         for operation in all {

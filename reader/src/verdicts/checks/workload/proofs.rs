@@ -195,6 +195,10 @@ mod tests {
         let recording = Recording { answers: &answers, ..recording };
         improve(&mut violations, &mut [0], kv, &facts, &options, &recording);
         let rows = violations[0].operations.iter();
-        assert_eq!(Vec::from_iter(rows.map(|row| row.operation)), [0, 2, 6]);
+        assert_eq!(
+            Vec::from_iter(rows.map(|row| row.operation)),
+            [0, 2, 6],
+            "the read with index 6 is the first that shows the loss, and the writes 0 and 2 precede it"
+        );
     }
 }

@@ -63,7 +63,9 @@ pub(super) fn possible_reads(
     let mut possible = HashSet::new();
 
     for read in reads {
-        while let Some(add) = adds.next_if(|add| Some(add.start) <= read.end) {
+        // Take in the adds that began before this read ended.
+        let began_in_time = |add: &&Operation| read.end.is_some_and(|end| add.start <= end);
+        while let Some(add) = adds.next_if(began_in_time) {
             if may_omit || answer(add).is_none() {
                 optional.offer(number(&add.input) / unit);
             } else {

@@ -244,7 +244,9 @@ impl<'a> Sum<'a> {
         let fits = |difference: i128| answers.contains(&(seen - difference));
         let amounts = |adds: Vec<&Operation>| {
             let amounts = BTreeSet::from_iter(adds.into_iter().map(amount));
-            let amounts = Some(amounts).filter(|amounts| !amounts.is_empty())?;
+            if amounts.is_empty() {
+                return None;
+            }
             Some(match amounts.len() {
                 ..=CHOICES => format!("an add of {}", joined(amounts, "or")),
                 _ => "an add".to_owned(),

@@ -230,7 +230,7 @@ impl<'a> Scan<'a> {
                 let mut showings = later.filter(|other| surplus(other) >= owed);
                 let returned = Returned::of(read, showings.clone().map(|other| other.node));
 
-                // The missing amount has certainly returned if a later read grew by more than the other adds can explain.
+                // The return is certain if a later read grew by more than the other adds can explain.
                 let settled = acknowledged.before(read.start).unwrap_or(0);
                 let late = |other| possible.by_end_of(other).unwrap_or(0) - settled;
                 let is_return_certain =
@@ -372,8 +372,9 @@ impl<'a> Scan<'a> {
                     .unwrap_or_default(),
                 is_ambiguous,
                 may_be_undone_by_repeat: given_up.is_some_and(|time| time.0 > change.latest),
-                follows_refusal: old.and_then(|old| sources.last_refusal(read, old))
-                    >= Some(change.earliest),
+                follows_refusal: old
+                    .and_then(|old| sources.last_refusal(read, old))
+                    .is_some_and(|refusal| refusal >= change.earliest),
             };
 
             let is_return_certain = returned != Returned::Nowhere;

@@ -183,7 +183,6 @@ fn kinds_in(workload: &str, script: &str) -> String {
     let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
     for (number, operation) in (0_u64..).zip(script.split("; ")) {
         let step = STEPS + number * GAP;
-        // Parentheses enclose an inquiry, and braces the final one.
         if operation.starts_with(['(', '{']) {
             asked.push((step..step, operation.starts_with('{')));
         }
@@ -345,7 +344,11 @@ fn a_loss_hides_no_invented_value() {
     ] {
         assert_eq!(kinds_in(workload, script), "lost-write unwritten-state", "{script}");
     }
-    assert_eq!(kinds_in("set", "n1 add 1; n1 read [9]"), "missed-write unwritten-state");
+    assert_eq!(
+        kinds_in("set", "n1 add 1; n1 read [9]"),
+        "missed-write unwritten-state",
+        "without an inquiry, the missing 1 is not proven lost"
+    );
 
     let repeated = "n1 add 1; n1 add 2; n1 read [2]; n1 read [2,2]; {n1 read [2]}";
     assert_eq!(kinds_in("set", repeated), "impossible-answer lost-write");

@@ -429,7 +429,11 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
 
     let stuck = Run { is_claimed: false, ..Run::new().with(10..21, "read a info timeout") };
     let unhealed = Run { injections: vec![fault("kill", 5, None)], ..Run::new() };
-    assert_eq!([hints(Run::new()), hints(stuck), hints(unhealed)], [1, 0, 0]);
+    assert_eq!(
+        [hints(Run::new()), hints(stuck), hints(unhealed)],
+        [1, 0, 0],
+        "a longer run helps only if the system has recovered"
+    );
 }
 
 #[test]
@@ -576,9 +580,17 @@ fn a_stall_while_a_crashed_node_is_down_is_no_further_failure() {
     let node = NodeId(2);
     let crashed_at =
         |second| without_writes().seen(second, Observed::SurvivedPanic { node, log: Vec::new() });
-    assert!(stalls(&crashed_at(3)).is_empty());
-    assert_eq!(stalls(&crashed_at(3).seen(8, Observed::Ready { node })).len(), 1);
-    assert_eq!(stalls(&crashed_at(25)).len(), 1);
+    assert!(stalls(&crashed_at(3)).is_empty(), "n2 was down throughout the stall");
+    assert_eq!(
+        stalls(&crashed_at(3).seen(8, Observed::Ready { node })).len(),
+        1,
+        "n2 was back before the stall"
+    );
+    assert_eq!(stalls(&crashed_at(25)).len(), 1, "the stall preceded the crash");
     let panic = Observed::SurvivedPanic { node: NodeId(1), log: Vec::new() };
-    assert_eq!(stalls(&without_writes().seen(3, panic).with(4..5, "write a ok")).len(), 1);
+    assert_eq!(
+        stalls(&without_writes().seen(3, panic).with(4..5, "write a ok")).len(),
+        1,
+        "n1 served after its panic"
+    );
 }
