@@ -17,11 +17,13 @@ use runner::plans::Plan;
 /// When the arguments do not resolve to a valid plan, or when the only run could not be judged.
 pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     args.check_count()?;
-    if let Some(run) = &args.replay {
-        latest::announce(run, args.output.quiet)?;
+    let mut replay = args.replay.clone();
+    if let Some(run) = &mut replay {
+        latest::announce_in(&args.results, run, args.output.quiet)?;
+        *run = latest::resolve_in(&args.results, run);
     }
 
-    let args = RunArgs { replay: args.replay.as_deref().map(latest::resolve), ..args.clone() };
+    let args = RunArgs { replay, ..args.clone() };
     let args = &args.completed()?;
     exact::check_tools(&args.exact)?;
     if args.jobs > 1 && !args.is_series() {

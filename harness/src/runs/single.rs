@@ -15,7 +15,6 @@ use records::values::exit::{Exit, Failure};
 use runner::plans::{Plan, Request};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The `--count` of the command that looks further. A series mends a wrong guess of the classes to leave out.
@@ -107,7 +106,7 @@ pub(super) fn execute_adapting(
         first.subject.needs_slower_timers = Some(Arc::default());
     }
     let (result, folder) = execute_one(args, &first, original, screen, signals)?;
-    if !needs_slower_timers(&first) || !is_replaceable(&result) {
+    if given_up_after(&first).is_none() || !is_replaceable(&result) {
         return Ok(FinishedRun { result, folder, plan: plan.clone() });
     }
 
@@ -123,15 +122,14 @@ pub(super) fn execute_adapting(
     Ok(FinishedRun { result, folder, plan })
 }
 
-/// Returns whether the run of `plan` has ended because it could not keep a leader.
-fn needs_slower_timers(plan: &Plan) -> bool {
-    plan.subject.needs_slower_timers.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+/// Returns how long the clients had worked, if the run of `plan` has ended because it could not keep a leader.
+fn given_up_after(plan: &Plan) -> Option<Duration> {
+    plan.subject.needs_slower_timers.as_ref()?.get().copied()
 }
 
 /// Returns whether a run that ended early may be forgotten: it has found nothing, and nobody has interrupted it.
 fn is_replaceable(result: &RunResult) -> bool {
-    let has_lead = result.verdict.checks.iter().any(|check| check.leads().next().is_some());
-    result.exit == Exit::Unknown && failures(&result.verdict).is_empty() && !has_lead
+    result.exit == Exit::Unknown && failures(&result.verdict).is_empty()
 }
 
 /// Executes one run in its own folder. With `--json`, a failed run prints a document too.
@@ -179,7 +177,7 @@ fn execute_one(
     match ended {
         Ok(finished) => Ok((finished, folder)),
         // The first election did not end. A violation would not be an error, so nothing is lost.
-        Err(_) if needs_slower_timers(plan) && !signals.any() => {
+        Err(_) if given_up_after(plan) == Some(Duration::ZERO) && !signals.any() => {
             let verdict = VerdictDocument::provisional(&folder.name());
             Ok((RunResult { exit: Exit::Unknown, verdict }, folder))
         }

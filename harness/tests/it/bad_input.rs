@@ -55,6 +55,7 @@ fn arguments() {
         ("list everything", "bad value `everything` for", "possible: workloads, faults"),
         ("list", "`<WHAT>` is missing", "possible: workloads, faults"),
         ("check", "there is no latest run", "`harness run`"),
+        ("check --workload kv", "no history was named", "`-` for standard input"),
         ("simulate", "`--seed` is missing", "usage: harness simulate --seed <SEED>"),
         ("check x --memory 2GB", "`2GB` is not a size", ""),
         ("check x --initial nul", "`nul` is not JSON", "did you mean"),

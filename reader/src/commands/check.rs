@@ -6,6 +6,7 @@
 //! written: the certificate if one was requested, and the verdict of a run that ended without a
 //! verdict.
 
+use super::latest::LATEST;
 use crate::commands::cli::CheckArgs;
 use crate::output::exhibits::{self, Sources};
 use crate::output::terminal::files::{self, FileResult};
@@ -19,7 +20,9 @@ use crate::verdicts::judging::{
 use crate::verdicts::{CheckName, Verdict, VerdictDocument};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use workloads::ExternalModel;
 
 /// Judges the histories and runs in `args` and prints the results.
@@ -36,7 +39,15 @@ pub fn execute_with(
     model: Option<&'static ExternalModel>,
 ) -> Result<Exit, Failure> {
     if let [path] = &args.paths[..] {
-        super::latest::announce(path, args.output.quiet)?;
+        // A script that has lost its path must not pass by some other run.
+        let describes_history =
+            args.workload.is_some() || args.initial.is_some() || model.is_some();
+        if path == Path::new(LATEST) && (describes_history || has_piped_input()) {
+            return Err(Failure::usage("no history was named").hint(
+                "name a file, `-` for standard input, or `results/latest` for the latest run",
+            ));
+        }
+        super::latest::announce(path, false)?;
     }
     match (&args.paths[..], &args.certificate) {
         ([path], _) => check_single(path, args, model),
@@ -47,6 +58,18 @@ pub fn execute_with(
         .hint("check each history separately, with its own `--certificate`")),
         (paths, None) => Ok(check_several(paths, args, model)),
     }
+}
+
+/// Returns whether data arrives on standard input at once. An idle pipe, as CI runners leave it, has none.
+fn has_piped_input() -> bool {
+    if std::io::stdin().is_terminal() {
+        return false;
+    }
+    let (sender, receiver) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        sender.send(std::io::stdin().read(&mut [0]).is_ok_and(|count| count > 0))
+    });
+    receiver.recv_timeout(Duration::from_millis(50)).unwrap_or(false)
 }
 
 fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {

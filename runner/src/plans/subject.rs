@@ -10,7 +10,8 @@ use records::values::seed::Seed;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::OnceLock;
+use std::time::Duration;
 use workloads::Workload;
 
 /// The values behind the names of a plan.
@@ -26,9 +27,10 @@ pub struct Subject {
     pub under_test: Option<SharedSystem>,
     /// Whether the nodes run in an emulated machine, which has the rights that this one may lack.
     pub is_emulated: bool,
-    /// Present if the timers of the plan are provisional. A run that cannot keep a leader with them sets the flag, and ends.
+    /// Present if the timers of the plan are provisional. A run that cannot keep a leader with them stores how long
+    /// its clients have worked, and ends.
     #[doc(hidden)]
-    pub needs_slower_timers: Option<Arc<AtomicBool>>,
+    pub needs_slower_timers: Option<Arc<OnceLock<Duration>>>,
 }
 
 impl Subject {

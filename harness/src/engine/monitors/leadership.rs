@@ -8,7 +8,6 @@ use crate::engine::context::RunContext;
 use history::Nanos;
 use records::recovery::time_between;
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// For so many election timeouts after a heal, a change of leader may still be due to the fault.
@@ -81,7 +80,7 @@ impl LeadershipWatch {
         if worked > WATCHED_TIME || !self.add(Look::at(run, sampler)) {
             return false;
         }
-        request.store(true, Ordering::Relaxed);
+        request.get_or_init(|| worked);
         true
     }
 

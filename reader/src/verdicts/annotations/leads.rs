@@ -30,8 +30,7 @@ const LINE_BYTES: u64 = 2_048;
 const QUOTED_CHARACTERS: usize = 200;
 
 impl Check {
-    #[doc(hidden)]
-    pub fn leads(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn leads(&self) -> impl Iterator<Item = String> {
         self.get(LEADS).into_iter().flatten().map(|lead| lead.text)
     }
 }
