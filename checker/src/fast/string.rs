@@ -217,6 +217,7 @@ fn as_register(
     let mut calls = Vec::with_capacity(observed.calls.len());
     // States that no read shows are numbered after those that some read shows.
     let mut fresh_states = observed.states()..;
+    let mut fresh_state = || fresh_states.next().expect("the range has no end");
     for (place, call) in (0..).zip(observed.calls) {
         budget.spend(1)?;
         let (op, ret) = match &call.op {
@@ -227,7 +228,7 @@ fn as_register(
             Op::Write(text) if text.is_empty() => (register::Op::Write(EMPTY), register::Ret::Done),
             Op::Write(text) => {
                 let state = observed.state(EMPTY, observed.texts.number(text));
-                let state = state.or_else(|| fresh_states.next()).unwrap_or_default();
+                let state = state.unwrap_or_else(&mut fresh_state);
                 (register::Op::Write(state), register::Ret::Done)
             }
             Op::Append(_) => match origins.by.get(&place) {
@@ -236,7 +237,7 @@ fn as_register(
                     (register::Op::Cas(before, state), register::Ret::Swapped)
                 }
                 None => {
-                    let state = fresh_states.next().unwrap_or_default();
+                    let state = fresh_state();
                     (register::Op::Write(state), register::Ret::Done)
                 }
             },

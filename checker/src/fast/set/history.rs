@@ -56,6 +56,7 @@ impl SetHistory {
         elements.dedup();
 
         let number = |element: &T| elements.binary_search(&element).ok().map(|place| place as u32);
+        let listed = |element: &T| number(element).expect("the element of every call is listed");
         let mut history = Self {
             initial: elements.iter().map(|element| initial.0.contains(*element)).collect(),
             ..Self::default()
@@ -68,12 +69,11 @@ impl SetHistory {
             let kind = match (&call.op, ret) {
                 (Op::Add(element) | Op::Remove(element), None | Some(Ret::Done)) => {
                     let is_add = matches!(call.op, Op::Add(_));
-                    CallKind::Change { element: number(element).unwrap_or_default(), value: is_add }
+                    CallKind::Change { element: listed(element), value: is_add }
                 }
-                (Op::Contains(element), Some(Ret::Bool(found))) => CallKind::Contains {
-                    element: number(element).unwrap_or_default(),
-                    value: *found,
-                },
+                (Op::Contains(element), Some(Ret::Bool(found))) => {
+                    CallKind::Contains { element: listed(element), value: *found }
+                }
                 (Op::Read, Some(Ret::Items(items))) => {
                     budget.spend(items.len() as u64)?;
                     let known = items.iter().map_while(number);

@@ -128,7 +128,10 @@ impl<'a> ObservedStates<'a> {
                 continue;
             }
             let Some(text) = self.texts.first(string) else { return (parts, string) };
-            string = self.texts.strip_text_prefix(text, string).unwrap_or_default();
+            string = self
+                .texts
+                .strip_text_prefix(text, string)
+                .expect("the string begins with its first text");
             state = state.and_then(|state| self.state(state, text));
             parts.push(text);
         }
@@ -170,7 +173,7 @@ impl<'a> ObservedStates<'a> {
         sort::by_key(&mut reads, |place| self.end(*place));
 
         for read in reads {
-            let string = self.answer(read).unwrap_or_default();
+            let string = self.answer(read).expect("only reads with an answer are kept");
             let (parts, rest) = self.parts(string);
             budget.spend(1 + parts.len() as u64)?;
             if !rest.is_empty() {

@@ -127,7 +127,9 @@ impl<'a> Texts<'a> {
     pub(super) fn parts<'s>(&self, mut string: &'s str) -> (Vec<u32>, &'s str) {
         let mut parts = Vec::new();
         while let Some(text) = self.first(string) {
-            string = self.strip_text_prefix(text, string).unwrap_or_default();
+            string = self
+                .strip_text_prefix(text, string)
+                .expect("the string begins with its first text");
             parts.push(text);
         }
         (parts, string)

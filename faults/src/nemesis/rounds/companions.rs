@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn classes_share_a_round_only_if_they_act_by_other_means_on_running_nodes() {
         let classes = ["client-cut", "unreachable", "packet-loss", "disk-slow", "kill"];
-        let settings = Settings::new(&classes, 3, Duration::from_secs(60), 1);
+        let settings = Settings::new(&classes, 5, Duration::from_secs(60), 1);
         let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
         let entry = |class: &str| {
             let mut entries = rounds.iter().flat_map(|round| &round.schedule.entries);
@@ -71,8 +71,9 @@ mod tests {
         let mut round = vec![entry("client-cut")];
         for (class, joins, why) in [
             ("kill", false, "its node does not run"),
-            ("unreachable", false, "it acts by the same means as `client-cut`"),
-            ("packet-loss", true, "it acts by other means, on a running node"),
+            ("unreachable", false, "it cuts connections, as the first fault does"),
+            ("packet-loss", true, "it acts on packets"),
+            ("disk-slow", true, "it acts on a disk, and a round has room for three"),
         ] {
             assert_eq!(join(&mut round, &entry(class), &settings), joins, "{class}: {why}");
         }

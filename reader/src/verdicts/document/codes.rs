@@ -39,7 +39,7 @@ pub enum CheckName {
 
 impl CheckName {
     pub(crate) fn code(self) -> String {
-        json!(self).as_str().unwrap_or_default().to_owned()
+        json!(self).as_str().expect("a unit variant is written as its name").to_owned()
     }
 
     pub(crate) fn from_code(code: &str) -> Option<Self> {
@@ -79,7 +79,7 @@ impl Reason {
     pub(crate) fn code(self) -> String {
         match self {
             Self::Broken(rule) => rule.code().to_owned(),
-            _ => json!(self).as_str().unwrap_or_default().to_owned(),
+            _ => json!(self).as_str().expect("a unit variant is written as its name").to_owned(),
         }
     }
 
@@ -110,7 +110,7 @@ pub enum RaftRule {
 impl RaftRule {
     /// Returns the kind of its failures, such as `raft-double-vote`.
     pub(crate) fn code(self) -> String {
-        format!("raft-{}", json!(self).as_str().unwrap_or_default())
+        format!("raft-{}", json!(self).as_str().expect("a unit variant is written as its name"))
     }
 
     pub(crate) fn from_code(code: &str) -> Option<Self> {

@@ -61,7 +61,6 @@ fn nothing_comes_from_nowhere() {
         history_of("broadcast", &[Ok("add", "1", "1")]).is_err(),
         "`broadcast` has no function `add`"
     );
-    assert!(history_of("broadcast", &[Ok("add", "1", "1")]).is_err());
     let late = [Fail("broadcast", "7"), Ok("broadcast", "7", "7"), Ok("read", "null", "[7]")];
     assert!(judge("broadcast", &late).starts_with("unknown"), "one of two adds suffices");
 }
