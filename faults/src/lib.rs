@@ -57,6 +57,8 @@
 )]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
+#[doc(hidden)]
+pub mod class_name;
 mod classes;
 pub mod clock;
 pub mod disk;

@@ -254,6 +254,28 @@ fn records_starts_no_process() {
 }
 
 #[test]
+fn classes_of_faults_are_named_by_constants() {
+    // The other names, such as `kill` and `message`, are also ordinary words and commands.
+    let classes = [
+        "partition",
+        "client-cut",
+        "packet-loss",
+        "power-loss",
+        "disk-error",
+        "disk-full",
+        "disk-slow",
+        "disk-hang",
+    ];
+    let literals = classes.map(|class| format!("\"{class}\""));
+    forbid(
+        "faults/src reader/src/verdicts runner/src harness/src/engine harness/src/shrinking",
+        &Vec::from_iter(literals.iter().map(String::as_str)),
+        &["faults/src/class_name.rs", "faults/src/released", "runner/src/released"],
+        "use `faults::class_name`",
+    );
+}
+
+#[test]
 fn libraries_never_exit() {
     for folder in ["history/src", "checker/src", "workloads/src", "faults/src", "cluster/src"] {
         forbid(folder, &["process::exit"], &[], "a library returns an error; main maps it");

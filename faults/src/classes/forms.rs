@@ -3,6 +3,7 @@
 //! Themes draw them, and schedules can ask for them. Plans never draw them. Reports take their words from here.
 
 use super::traffic::links_touching;
+use crate::class_name;
 use crate::environment::Environment;
 use crate::fault::{Draft, Fault};
 use crate::random::Random;
@@ -29,10 +30,10 @@ impl SmallForm {
     #[must_use]
     pub fn of(class: &str, how: &Value) -> Option<Self> {
         match class {
-            "kill" if how["orderly"] == true => Some(Self::OrderlyStop),
-            "packet-loss" if how["connection"] == "hang" => Some(Self::HungConnection),
-            "packet-loss" if how["connection"] == "reset" => Some(Self::ResetConnection),
-            "disk-hang" if how["only"].is_string() => Some(Self::LateOperation),
+            class_name::KILL if how["orderly"] == true => Some(Self::OrderlyStop),
+            class_name::PACKET_LOSS if how["connection"] == "hang" => Some(Self::HungConnection),
+            class_name::PACKET_LOSS if how["connection"] == "reset" => Some(Self::ResetConnection),
+            class_name::DISK_HANG if how["only"].is_string() => Some(Self::LateOperation),
             _ => None,
         }
     }
@@ -82,7 +83,7 @@ impl SmallForm {
         }
 
         draft.how = match class.name() {
-            "kill" if environment.can_shut_down() && random.chance(30) => {
+            class_name::KILL if environment.can_shut_down() && random.chance(30) => {
                 // A start takes between milliseconds and seconds, so `again_ms` is drawn on a
                 // logarithmic scale, from 4 ms to about a second.
                 let least = 4 << random.below(8);
@@ -92,14 +93,16 @@ impl SmallForm {
                     json!({ "orderly": true })
                 }
             }
-            "packet-loss" if has_peer_connections(environment) && random.chance(65) => json!({
-                "connection": random.weighted(&[(1, "hang"), (1, "reset")]),
-                "percent": random.weighted(&[(1, 10), (1, 50)]),
-            }),
-            "disk-hang" if random.chance(50) => {
+            class_name::PACKET_LOSS if has_peer_connections(environment) && random.chance(65) => {
+                json!({
+                    "connection": random.weighted(&[(1, "hang"), (1, "reset")]),
+                    "percent": random.weighted(&[(1, 10), (1, 50)]),
+                })
+            }
+            class_name::DISK_HANG if random.chance(50) => {
                 json!({ "only": random.weighted(&[(3, "sync"), (2, "write"), (1, "name")]) })
             }
-            "disk-error" if random.chance(20) => json!({ "syncs": "new-file" }),
+            class_name::DISK_ERROR if random.chance(20) => json!({ "syncs": "new-file" }),
             _ => return,
         };
     }

@@ -1,6 +1,7 @@
 //! Counts how often each moment was seen and struck, in one run or in many.
 
 use super::Moment;
+use crate::class_name;
 use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -149,7 +150,8 @@ impl Catalog {
         let mut steps = BTreeMap::<_, Vec<Candidate<'_>>>::new();
         // Only a power loss can tear a write.
         let is_torn = |moment: &Moment| matches!(moment, Moment::DuringWrite(_));
-        let fits = |moment: &Moment| fits(moment) && (class == "power-loss" || !is_torn(moment));
+        let fits =
+            |moment: &Moment| fits(moment) && (class == class_name::POWER_LOSS || !is_torn(moment));
         for (moment, record) in self.0.iter().filter(|(moment, _)| fits(moment)) {
             let struck = u128::from(record.struck.get(&key).copied().unwrap_or(0));
             let seen = u128::from(if in_restart { record.seen_in_restart } else { record.seen });

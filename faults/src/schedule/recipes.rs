@@ -13,6 +13,7 @@
 //! A recipe is plain data. Its steps name fault classes, so a recipe is only used in schedules that have all of its
 //! classes.
 
+use crate::class_name;
 use crate::network::link::Heal;
 use crate::network::shape::PartitionShape;
 use crate::target::Target;
@@ -119,7 +120,10 @@ pub(super) const fn step(
 /// Returns a step that delays messages: long enough for an election to complete before they arrive, but short enough
 /// for heartbeats to arrive in time.
 pub(super) const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Step {
-    Step { how: r#"{"latency_ms":60,"jitter_ms":30}"#, ..step("slow", target, when, lasts) }
+    Step {
+        how: r#"{"latency_ms":60,"jitter_ms":30}"#,
+        ..step(class_name::SLOW, target, when, lasts)
+    }
 }
 
 /// Returns a step that partitions the network.
@@ -129,7 +133,7 @@ pub(super) const fn divide(
     when: After,
     lasts: (u64, u64),
 ) -> Step {
-    Step { shape: Some(shape), ..step("partition", target, when, lasts) }
+    Step { shape: Some(shape), ..step(class_name::PARTITION, target, when, lasts) }
 }
 
 /// The delay of a step that begins at the start of the recipe.
@@ -143,13 +147,13 @@ pub static RECIPES: [Recipe; 28] = [
         name: "crash-leader",
         about: "the new leader crashes before its first entry has reached all nodes",
         start: Start::LeaderChange,
-        steps: &[step("kill", Target::Leader, After(0, 15), (500, 2000))],
+        steps: &[step(class_name::KILL, Target::Leader, After(0, 15), (500, 2000))],
     },
     Recipe {
         name: "crash-voters",
         about: "nodes crash right after they have voted, and lose what they have not written",
         start: Start::LeaderChange,
-        steps: &[step("kill", Target::Followers, After(0, 15), (300, 1500))],
+        steps: &[step(class_name::KILL, Target::Followers, After(0, 15), (300, 1500))],
     },
     Recipe {
         name: "isolate-with-one",
@@ -173,29 +177,29 @@ pub static RECIPES: [Recipe; 28] = [
         name: "pause-across-lease",
         about: "the new leader pauses for longer than its lease, and must notice that when it resumes",
         start: Start::LeaderChange,
-        steps: &[step("pause", Target::Leader, After(0, 15), (400, 1500))],
+        steps: &[step(class_name::PAUSE, Target::Leader, After(0, 15), (400, 1500))],
     },
     Recipe {
         name: "snapshot-then-kill",
         about: "the new leader crashes while its snapshot replaces the previous one",
         start: Start::LeaderChange,
         steps: &[
-            step("snapshot", Target::Leader, After(0, 5), (100, 200)),
-            step("kill", Target::Leader, After(8, 40), (500, 2000)),
+            step(class_name::SNAPSHOT, Target::Leader, After(0, 5), (100, 200)),
+            step(class_name::KILL, Target::Leader, After(8, 40), (500, 2000)),
         ],
     },
     Recipe {
         name: "transfer-then-read",
         about: "clients continue to read from a leader that has just transferred its leadership",
         start: Start::LeaderChange,
-        steps: &[step("transfer", Target::Follower, After(0, 15), (100, 400))],
+        steps: &[step(class_name::TRANSFER, Target::Follower, After(0, 15), (100, 400))],
     },
     Recipe {
         name: "change-then-isolate",
         about: "the leader is cut off during a membership change",
         start: Start::LeaderChange,
         steps: &[
-            step("membership", Target::Follower, After(0, 10), (300, 1500)),
+            step(class_name::MEMBERSHIP, Target::Follower, After(0, 10), (300, 1500)),
             divide(PartitionShape::Isolate, Target::Leader, After(5, 40), (1000, 3000)),
         ],
     },
@@ -205,7 +209,7 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             divide(PartitionShape::Isolate, Target::Leader, NOW, CUT_OFF),
-            step("transfer", Target::Follower, After(100, 600), (100, 400))
+            step(class_name::TRANSFER, Target::Follower, After(100, 600), (100, 400))
                 .same_as(0)
                 .once_healed(0),
         ],
@@ -216,7 +220,7 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             divide(PartitionShape::Isolate, Target::Leader, NOW, CUT_OFF),
-            step("kill", Target::Leader, After(0, 200), (500, 2000)).once_healed(0),
+            step(class_name::KILL, Target::Leader, After(0, 200), (500, 2000)).once_healed(0),
         ],
     },
     Recipe {
@@ -229,7 +233,7 @@ pub static RECIPES: [Recipe; 28] = [
         name: "leader-and-follower-sleep",
         about: "a leader and a follower pause, and resume together after the other nodes have elected a leader",
         start: Start::AnyTime,
-        steps: &[step("pause", Target::LeaderMinority, NOW, (1800, 3500))],
+        steps: &[step(class_name::PAUSE, Target::LeaderMinority, NOW, (1800, 3500))],
     },
     Recipe {
         name: "no-majority",
@@ -242,7 +246,7 @@ pub static RECIPES: [Recipe; 28] = [
         about: "the target of a leadership transfer is cut off during the transfer",
         start: Start::AnyTime,
         steps: &[
-            step("transfer", Target::Follower, NOW, (100, 400)),
+            step(class_name::TRANSFER, Target::Follower, NOW, (100, 400)),
             divide(PartitionShape::Isolate, Target::Follower, After(2, 15), CUT_OFF).same_as(0),
         ],
     },
@@ -251,8 +255,8 @@ pub static RECIPES: [Recipe; 28] = [
         about: "the target of a leadership transfer crashes during the transfer",
         start: Start::AnyTime,
         steps: &[
-            step("transfer", Target::Follower, NOW, (100, 400)),
-            step("kill", Target::Follower, After(2, 15), (500, 2000)).same_as(0),
+            step(class_name::TRANSFER, Target::Follower, NOW, (100, 400)),
+            step(class_name::KILL, Target::Follower, After(2, 15), (500, 2000)).same_as(0),
         ],
     },
     Recipe {
@@ -260,8 +264,8 @@ pub static RECIPES: [Recipe; 28] = [
         about: "the target of a leadership transfer pauses during the transfer, and resumes after the next election",
         start: Start::AnyTime,
         steps: &[
-            step("transfer", Target::Follower, NOW, (100, 400)),
-            step("pause", Target::Follower, After(2, 15), CUT_OFF).same_as(0),
+            step(class_name::TRANSFER, Target::Follower, NOW, (100, 400)),
+            step(class_name::PAUSE, Target::Follower, After(2, 15), CUT_OFF).same_as(0),
         ],
     },
     Recipe {
@@ -269,9 +273,9 @@ pub static RECIPES: [Recipe; 28] = [
         about: "a node crashes right after its snapshot, and leads with the state that it has restored",
         start: Start::AnyTime,
         steps: &[
-            step("snapshot", Target::Follower, NOW, (100, 200)),
-            step("kill", Target::Follower, After(8, 60), (200, 800)).same_as(0),
-            step("transfer", Target::Follower, After(100, 600), (100, 400))
+            step(class_name::SNAPSHOT, Target::Follower, NOW, (100, 200)),
+            step(class_name::KILL, Target::Follower, After(8, 60), (200, 800)).same_as(0),
+            step(class_name::TRANSFER, Target::Follower, After(100, 600), (100, 400))
                 .same_as(0)
                 .once_healed(1),
         ],
@@ -281,9 +285,11 @@ pub static RECIPES: [Recipe; 28] = [
         about: "a node loses power right after its snapshot, and leads with the state that it had synced",
         start: Start::AnyTime,
         steps: &[
-            step("snapshot", Target::Follower, NOW, (100, 200)),
-            step("power-loss", Target::Follower, After(2, 60), (200, 800)).same_as(0),
-            step("transfer", Target::Follower, After(0, 500), (100, 400)).same_as(0).once_healed(1),
+            step(class_name::SNAPSHOT, Target::Follower, NOW, (100, 200)),
+            step(class_name::POWER_LOSS, Target::Follower, After(2, 60), (200, 800)).same_as(0),
+            step(class_name::TRANSFER, Target::Follower, After(0, 500), (100, 400))
+                .same_as(0)
+                .once_healed(1),
         ],
     },
     Recipe {
@@ -292,8 +298,8 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             divide(PartitionShape::Isolate, Target::Follower, NOW, CUT_OFF),
-            step("snapshot", Target::Leader, After(1000, 1400), (100, 200)),
-            step("transfer", Target::Follower, After(50, 500), (100, 400))
+            step(class_name::SNAPSHOT, Target::Leader, After(1000, 1400), (100, 200)),
+            step(class_name::TRANSFER, Target::Follower, After(50, 500), (100, 400))
                 .same_as(0)
                 .once_healed(0),
         ],
@@ -314,7 +320,7 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             divide(PartitionShape::Isolate, Target::Leader, NOW, CUT_OFF),
-            step("kill", Target::Leader, After(150, 600), (100, 300)).same_as(0),
+            step(class_name::KILL, Target::Leader, After(150, 600), (100, 300)).same_as(0),
         ],
     },
     Recipe {
@@ -323,7 +329,7 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             delay(Target::Leader, NOW, (1500, 2500)),
-            step("transfer", Target::Follower, After(200, 700), (100, 400)),
+            step(class_name::TRANSFER, Target::Follower, After(200, 700), (100, 400)),
         ],
     },
     Recipe {
@@ -341,7 +347,7 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::AnyTime,
         steps: &[
             divide(PartitionShape::Isolate, Target::Follower, NOW, (2500, 3500)),
-            step("membership", Target::Follower, After(50, 300), (300, 500)),
+            step(class_name::MEMBERSHIP, Target::Follower, After(50, 300), (300, 500)),
         ],
     },
     Recipe {
@@ -351,7 +357,9 @@ pub static RECIPES: [Recipe; 28] = [
         steps: &[
             divide(PartitionShape::Isolate, Target::Follower, NOW, (1000, 1400)),
             delay(Target::Follower, After(20, 100), (900, 1100)).same_as(0).before_heal_of(0),
-            step("kill", Target::Follower, After(150, 450), (200, 400)).same_as(0).once_healed(0),
+            step(class_name::KILL, Target::Follower, After(150, 450), (200, 400))
+                .same_as(0)
+                .once_healed(0),
         ],
     },
     Recipe {
@@ -360,15 +368,15 @@ pub static RECIPES: [Recipe; 28] = [
         start: Start::End,
         steps: &[
             delay(Target::Follower, NOW, (900, 1100)),
-            step("transfer", Target::Follower, After(250, 250), (100, 200)).same_as(0),
-            step("kill", Target::Follower, After(390, 450), (300, 600)).same_as(0),
+            step(class_name::TRANSFER, Target::Follower, After(250, 250), (100, 200)).same_as(0),
+            step(class_name::KILL, Target::Follower, After(390, 450), (300, 600)).same_as(0),
         ],
     },
     Recipe {
         name: "voters-lose-power",
         about: "nodes lose power right after they have voted, and lose what they have not synced",
         start: Start::LeaderChange,
-        steps: &[step("power-loss", Target::Followers, After(0, 15), (200, 800))],
+        steps: &[step(class_name::POWER_LOSS, Target::Followers, After(0, 15), (200, 800))],
     },
 ];
 

@@ -2,6 +2,7 @@
 
 use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
+use faults::class_name;
 use faults::{Entry, Fault, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
@@ -132,7 +133,7 @@ pub(super) fn removals(total: usize, noun: &str) -> Vec<(Range<usize>, String)> 
 
 /// Returns a partition that isolates the leader, if `entry` is a partition of another shape.
 fn isolating_leader(entry: &Entry) -> Option<Entry> {
-    if entry.fault != "partition" || entry.shape == Some(PartitionShape::Isolate) {
+    if entry.fault != class_name::PARTITION || entry.shape == Some(PartitionShape::Isolate) {
         return None;
     }
     let mut plain = entry.clone();

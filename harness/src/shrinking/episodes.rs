@@ -4,6 +4,7 @@
 //! suspects. A state may also have gone wrong long before it showed, so the search then widens to the earlier faults.
 
 use super::candidate::{delayed, healed, lead_in};
+use faults::class_name;
 use faults::{Capability, Counting, Entry, NodeKind, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use records::{Observation, Role};
@@ -252,7 +253,7 @@ fn replayed_trigger(
 /// Adds what a written schedule must state, and an exploring run does by itself.
 fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
     if plan.pacing.tests_first_start {
-        for loss in entries.iter_mut().filter(|entry| entry.fault == "power-loss") {
+        for loss in entries.iter_mut().filter(|entry| entry.fault == class_name::POWER_LOSS) {
             faults::PowerLoss::include_first_start(&mut loss.how);
         }
     }

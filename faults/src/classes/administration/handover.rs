@@ -4,6 +4,7 @@
 //! A handover cannot be cancelled. The injection only starts it, and the heal waits for its end. It counts as effective
 //! if the map then names a newer group for the keys.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::ShardMap;
 use crate::error::{EnvironmentError, TryFuture};
@@ -24,8 +25,8 @@ const END_LIMIT: Duration = Duration::from_secs(20);
 
 /// Defines a class that starts the given kind of handover.
 macro_rules! handover_class {
-    ($class:ident, name: $name:literal, about: $about:literal, step: $step:literal, kind: $kind:expr,) => {
-        #[doc = concat!("The fault class `", $name, "`.")]
+    ($class:ident, name: $name:expr, about: $about:literal, step: $step:literal, kind: $kind:expr,) => {
+        #[doc = concat!("A class of faults: ", $about, ".")]
         #[derive(Clone, Copy, Debug)]
         pub struct $class;
 
@@ -97,7 +98,7 @@ macro_rules! handover_class {
 
 handover_class! {
     Split,
-    name: "split",
+    name: class_name::SPLIT,
     about: "divides a busy shard of a node under load, and waits until a new group serves the upper part; needs `--shards`",
     step: "split a shard of NODES",
     kind: Kind::Split,
@@ -105,7 +106,7 @@ handover_class! {
 
 handover_class! {
     Move,
-    name: "move",
+    name: class_name::MOVE,
     about: "moves a busy shard off a node under load, and waits until a new group serves it; needs `--shards`",
     step: "move a shard off NODES",
     kind: Kind::Move,

@@ -8,6 +8,7 @@
 //! If the outcome of a removal is unknown, the fault completes the removal instead of undoing it. Only this leads to
 //! the same final configuration whether or not the first attempt took effect.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Administration, Members, ObservedProcess, ProcessState};
 use crate::error::{EnvironmentError, TryFuture};
@@ -38,7 +39,7 @@ struct MembershipOptions {
 
 impl Fault for Membership {
     fn name(&self) -> &'static str {
-        "membership"
+        class_name::MEMBERSHIP
     }
 
     fn about(&self) -> &'static str {

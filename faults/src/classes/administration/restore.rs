@@ -4,6 +4,7 @@
 //! after the other while it lasts. The receipt records what each new cluster held. Whether that was right is decided later,
 //! from the history.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{BackupMode, Backups, Receipt, RestoreOutcome};
 use crate::error::{EnvironmentError, TryFuture};
@@ -47,7 +48,7 @@ impl Restore {
 
 impl Fault for Restore {
     fn name(&self) -> &'static str {
-        "restore"
+        class_name::RESTORE
     }
 
     fn about(&self) -> &'static str {

@@ -4,6 +4,7 @@
 //! instance right before a crash, or while a follower is cut off. That follower then needs the
 //! snapshot to catch up.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::SnapshotTaken;
 use crate::error::TryFuture;
@@ -21,7 +22,7 @@ pub struct Snapshot;
 
 impl Fault for Snapshot {
     fn name(&self) -> &'static str {
-        "snapshot"
+        class_name::SNAPSHOT
     }
 
     fn about(&self) -> &'static str {

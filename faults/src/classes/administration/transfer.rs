@@ -3,6 +3,7 @@
 //! Nothing breaks, so nothing has to be healed. The fault tests a change of leader without any
 //! unresponsive node.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::Handover;
 use crate::error::TryFuture;
@@ -19,7 +20,7 @@ pub struct Transfer;
 
 impl Fault for Transfer {
     fn name(&self) -> &'static str {
-        "transfer"
+        class_name::TRANSFER
     }
 
     fn about(&self) -> &'static str {

@@ -6,6 +6,7 @@
 //!
 //! These faults work on ordinary files and need no special disk.
 
+use crate::class_name;
 use crate::classes::disks::{disks, first_not_running, kill_all};
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
@@ -17,8 +18,8 @@ use std::time::Duration;
 
 /// Defines a class that does the given damage.
 macro_rules! damage_class {
-    ($class:ident, name: $name:literal, about: $about:literal, step: $step:literal, damage: $damage:expr,) => {
-        #[doc = concat!("The fault class `", $name, "`.")]
+    ($class:ident, name: $name:expr, about: $about:literal, step: $step:literal, damage: $damage:expr,) => {
+        #[doc = concat!("A class of faults: ", $about, ".")]
         #[derive(Clone, Copy, Debug)]
         pub struct $class;
 
@@ -97,7 +98,7 @@ macro_rules! damage_class {
 
 damage_class! {
     BitFlip,
-    name: "bit-flip",
+    name: class_name::BIT_FLIP,
     about: "kills nodes, flips one bit in a file of each, and restarts them; a node that refuses to start stays down until \
             the bit is restored, so it does not test how a node is replaced",
     step: "kill NODES, flip one bit in a data file, and restart",
@@ -106,7 +107,7 @@ damage_class! {
 
 damage_class! {
     Truncate,
-    name: "truncate",
+    name: class_name::TRUNCATE,
     about: "kills nodes, cuts the end off one file of each, and restarts them; a node that refuses to start stays down until \
             the file is restored, so it does not test how a node is replaced",
     step: "kill NODES, cut the end off a data file, and restart",

@@ -11,6 +11,7 @@
 //! A log's next record usually rewrites the page that a single failed sync has lost, and so hides the loss. The option
 //! `syncs` can therefore make every sync fail, or aim at a new file such as a snapshot.
 
+use crate::class_name;
 use crate::classes::disks::{
     command_all, evict_all, heal_all, kill_all, prove_by_counter, restart_after,
 };
@@ -51,7 +52,7 @@ enum FailingSyncs {
 
 impl Fault for DiskError {
     fn name(&self) -> &'static str {
-        "disk-error"
+        class_name::DISK_ERROR
     }
 
     fn about(&self) -> &'static str {

@@ -8,6 +8,7 @@
 //! In most cases the fault fills all disks at once, because nodes that store the same data run out of space at about
 //! the same time. A write that fails for lack of space is then stored on no node.
 
+use crate::class_name;
 use crate::classes::disks::{
     check_crash_budget, command_all, crash_load, heal_all, kill_all, prove_by_counter,
     restart_after,
@@ -36,7 +37,7 @@ struct DiskFullOptions {
 
 impl Fault for DiskFull {
     fn name(&self) -> &'static str {
-        "disk-full"
+        class_name::DISK_FULL
     }
 
     fn about(&self) -> &'static str {

@@ -6,6 +6,7 @@
 //!
 //! With the option `only`, one operation hangs, so that the other threads of the node overtake it.
 
+use crate::class_name;
 use crate::classes::disks::{command_all, disks, heal_all, prove_by_counter};
 use crate::disk::{DiskCommand, OperationKind, WatchCommand};
 use crate::entry::Entry;
@@ -29,7 +30,7 @@ struct DiskHangOptions {
 
 impl Fault for DiskHang {
     fn name(&self) -> &'static str {
-        "disk-hang"
+        class_name::DISK_HANG
     }
 
     fn about(&self) -> &'static str {

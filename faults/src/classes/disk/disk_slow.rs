@@ -3,6 +3,7 @@
 //! The fault exposes what a program does between a write and the end of its sync: it must not
 //! acknowledge or count data that is not durable yet. Reads and writes keep their speed.
 
+use crate::class_name;
 use crate::classes::disks::{command_all, heal_all, prove_by_counter};
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
@@ -37,7 +38,7 @@ impl DiskSlow {
 
 impl Fault for DiskSlow {
     fn name(&self) -> &'static str {
-        "disk-slow"
+        class_name::DISK_SLOW
     }
 
     fn about(&self) -> &'static str {

@@ -8,6 +8,7 @@
 //!
 //! With the option `after_rename_ms`, each disk instead stops by itself at a crash point (`disk/mount/crash_point.rs`).
 
+use crate::class_name;
 use crate::classes::disks::{
     NodeReply, check_crash_budget, command_all, crash_load, disks, first_not_running, heal_all,
     kill_together,
@@ -165,7 +166,7 @@ impl PowerLoss {
 
 impl Fault for PowerLoss {
     fn name(&self) -> &'static str {
-        "power-loss"
+        class_name::POWER_LOSS
     }
 
     fn about(&self) -> &'static str {

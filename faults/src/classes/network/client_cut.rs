@@ -7,6 +7,7 @@
 //!
 //! The fault counts as effective if traffic to or from the affected clients was attempted, and none got through.
 
+use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::Environment;
@@ -101,7 +102,7 @@ struct ConnectionBytes {
 
 impl Fault for ClientCut {
     fn name(&self) -> &'static str {
-        "client-cut"
+        class_name::CLIENT_CUT
     }
 
     fn about(&self) -> &'static str {

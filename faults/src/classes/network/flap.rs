@@ -5,6 +5,7 @@
 //! does not depend on how busy the harness is. The fault counts as effective if each link was held at least twice,
 //! traffic tried to cross a held link, and none got through.
 
+use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta};
 use crate::entry::Entry;
 use crate::error::TryFuture;
@@ -44,7 +45,7 @@ const PERIOD_MS: std::ops::RangeInclusive<u64> = 10..=10_000;
 
 impl Fault for Flap {
     fn name(&self) -> &'static str {
-        "flap"
+        class_name::FLAP
     }
 
     fn about(&self) -> &'static str {

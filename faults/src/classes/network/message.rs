@@ -1,6 +1,7 @@
 //! The fault class `message`: it draws rules for the relays, and proves their effect from the
 //! relays' counters.
 
+use crate::class_name;
 use crate::classes::traffic::links_touching;
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
@@ -37,7 +38,7 @@ impl Message {
 
 impl Fault for Message {
     fn name(&self) -> &'static str {
-        "message"
+        class_name::MESSAGE
     }
 
     fn about(&self) -> &'static str {

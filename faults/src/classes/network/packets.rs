@@ -6,6 +6,7 @@
 //!
 //! With the option `connection`, a `packet-loss` holds or resets one TCP connection, and leaves all others alone.
 
+use crate::class_name;
 use crate::classes::SmallForm;
 use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
@@ -39,12 +40,12 @@ enum ConnectionFate {
 /// argument of the disturbance. `fate` completes the sentence "3 of 40 packets …". The class's own methods follow.
 macro_rules! packet_class {
     (
-        $class:ident, name: $name:literal, about: $about:literal, step: $step:literal,
+        $class:ident, name: $name:expr, about: $about:literal, step: $step:literal,
         options: $options:ident $({ $option:ident: $default:literal, max: $max:literal })?,
         $(single: $single:ident,)?
         disturbance: $disturbance:ident, fate: $fate:literal, $($methods:item)*
     ) => {
-        #[doc = concat!("The fault class `", $name, "`.")]
+        #[doc = concat!("A class of faults: ", $about, ".")]
         #[derive(Clone, Copy, Debug)]
         pub struct $class;
 
@@ -122,7 +123,7 @@ macro_rules! packet_class {
 
 packet_class! {
     PacketLoss,
-    name: "packet-loss",
+    name: class_name::PACKET_LOSS,
     about: "loses a share of the packets between nodes; TCP resends them after a pause, UDP does not",
     step: "lose some packets between NODES and their peers for TIME",
     options: PacketLossOptions,
@@ -142,7 +143,7 @@ packet_class! {
 
 packet_class! {
     PacketDuplicate,
-    name: "packet-duplicate",
+    name: class_name::PACKET_DUPLICATE,
     about: "delivers a share of the packets between nodes twice; TCP drops the copies, UDP passes them on",
     step: "repeat some packets between NODES and their peers for TIME",
     options: PacketDuplicateOptions,
@@ -161,7 +162,7 @@ packet_class! {
 
 packet_class! {
     PacketReorder,
-    name: "packet-reorder",
+    name: class_name::PACKET_REORDER,
     about: "delays a share of the packets between nodes, so that later ones pass them; TCP restores the order, UDP does not",
     step: "reorder some packets between NODES and their peers for TIME",
     options: PacketReorderOptions { delay_ms: 50, max: 10_000 },

@@ -11,6 +11,7 @@
 //! heal. With an accepted connection, traffic resumes immediately after the heal, while the two sides still have
 //! different states.
 
+use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::{Environment, Shards};
@@ -170,7 +171,7 @@ impl Partition {
 
 impl Fault for Partition {
     fn name(&self) -> &'static str {
-        "partition"
+        class_name::PARTITION
     }
 
     fn about(&self) -> &'static str {

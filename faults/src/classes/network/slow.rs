@@ -5,6 +5,7 @@
 //! leases and flow control often are not. The fault counts as effective if the proxy delayed some data, and more than
 //! half of that data got the full requested delay.
 
+use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
@@ -135,7 +136,7 @@ impl Slow {
 
 impl Fault for Slow {
     fn name(&self) -> &'static str {
-        "slow"
+        class_name::SLOW
     }
 
     fn about(&self) -> &'static str {

@@ -12,6 +12,7 @@
 //! If all callers of a node share a port, the proxy must accept a connection to identify its caller. It then counts the
 //! connection, and resets it or leaves it waiting.
 
+use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
@@ -83,7 +84,7 @@ fn links_to(nodes: &[NodeId], chosen: &[NodeId]) -> impl Iterator<Item = Link> {
 
 impl Fault for Unreachable {
     fn name(&self) -> &'static str {
-        "unreachable"
+        class_name::UNREACHABLE
     }
 
     fn about(&self) -> &'static str {

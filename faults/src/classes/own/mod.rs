@@ -11,6 +11,7 @@ mod custom;
 mod wipe;
 
 use super::{Membership, Snapshot, Transfer};
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CommandCall, CommandStep, Commands};
 use crate::error::{EnvironmentError, TryFuture};
@@ -74,7 +75,7 @@ struct CommandOptions {
 
 impl OwnClass {
     /// The name of the class in which a node loses its data and returns as the same member.
-    pub const WIPE: &str = "wipe";
+    pub const WIPE: &str = class_name::WIPE;
 
     /// Returns the class with these properties. The seed chooses the target and the duration if they are `None`. `kind`
     /// is needed if the system has several kinds of node.

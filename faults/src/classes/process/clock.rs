@@ -19,6 +19,7 @@
 //! The built-in systems get any skew, because the leases of the reference cluster and etcd use a
 //! monotonic clock (etcd-io/etcd#16432), and PostgreSQL's snapshots consist of transaction IDs.
 
+use crate::class_name;
 use crate::clock::{ClockReading, Clocks, Skew};
 use crate::entry::Entry;
 use crate::environment::Receipt;
@@ -158,7 +159,7 @@ impl Clock {
 
 impl Fault for Clock {
     fn name(&self) -> &'static str {
-        "clock"
+        class_name::CLOCK
     }
 
     fn about(&self) -> &'static str {

@@ -10,6 +10,7 @@
 //! As with `kill`, the kernel keeps everything that the process had written. The fault tests recovery, and not
 //! whether writes were synced. A node counts as back when it serves requests, whether or not it knows a leader.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ProcessState};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
@@ -109,7 +110,7 @@ impl Crash {
 
 impl Fault for Crash {
     fn name(&self) -> &'static str {
-        "crash"
+        class_name::CRASH
     }
 
     fn about(&self) -> &'static str {

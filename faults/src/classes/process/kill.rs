@@ -6,6 +6,7 @@
 //!
 //! With the option `orderly`, the nodes are asked to stop instead; see `shutdown`.
 
+use crate::class_name;
 use crate::classes::disks::{crash_load, kill_together};
 use crate::classes::shutdown;
 use crate::entry::Entry;
@@ -35,7 +36,7 @@ struct KillOptions {
 
 impl Fault for Kill {
     fn name(&self) -> &'static str {
-        "kill"
+        class_name::KILL
     }
 
     fn about(&self) -> &'static str {

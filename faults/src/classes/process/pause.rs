@@ -7,6 +7,7 @@
 //! client links are not held. With the option `together`, the affected nodes can reach each other. For instance, the
 //! replaced leader can still reach one follower.
 
+use crate::class_name;
 use crate::classes::partition;
 use crate::classes::traffic;
 use crate::entry::Entry;
@@ -67,7 +68,7 @@ impl Pause {
 
 impl Fault for Pause {
     fn name(&self) -> &'static str {
-        "pause"
+        class_name::PAUSE
     }
 
     fn about(&self) -> &'static str {

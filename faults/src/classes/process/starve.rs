@@ -9,6 +9,7 @@
 //! share of the time. The processor time of the process is reported too, but proves nothing: an
 //! idle node uses little of it even without the fault.
 
+use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CpuShare, ProcessUsage, Processors};
 use crate::error::{EnvironmentError, TryFuture};
@@ -70,7 +71,7 @@ struct ObservedNode {
 
 impl Fault for Starve {
     fn name(&self) -> &'static str {
-        "starve"
+        class_name::STARVE
     }
 
     fn about(&self) -> &'static str {

@@ -3,6 +3,7 @@
 //! The heal ends the restart, but does not undo the upgrade. Other faults therefore meet a cluster of mixed versions.
 //! Each fault chooses among the nodes that still run the other variant, so a series of them is a rolling upgrade.
 
+use crate::class_name;
 use crate::classes::disks::first_not_running;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ObservedVersion, Upgrades};
@@ -52,7 +53,7 @@ impl Upgrade {
 
 impl Fault for Upgrade {
     fn name(&self) -> &'static str {
-        "upgrade"
+        class_name::UPGRADE
     }
 
     fn about(&self) -> &'static str {

@@ -4,6 +4,7 @@ use super::decode::DecodedRequest;
 use super::layout::RaftLayout;
 use super::record::{CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest};
 use super::stops::Stops;
+use crate::class_name;
 use crate::classes::{OwnClass, registry};
 use crate::disk::{Sightings, WatchCommand};
 use crate::fault::Capability;
@@ -80,7 +81,7 @@ impl CallWatch {
     /// could do anything, unless they only take a snapshot or transfer the leadership.
     pub fn note_fault(&self, fault: &str, targets: &[NodeId]) {
         let Some(class) = registry::by_name(fault) else { return };
-        let is_harmless = ["snapshot", "transfer"].contains(&fault);
+        let is_harmless = [class_name::SNAPSHOT, class_name::TRANSFER].contains(&fault);
         let nodes = if class.damages_files() || fault == OwnClass::WIPE {
             targets.to_vec()
         } else if class.power() == Capability::Membership || (class.is_own() && !is_harmless) {

@@ -1,6 +1,7 @@
 //! Makes the entries of the rounds that are chosen while the run goes on, and keeps them within the system's claim.
 
 use super::Playback;
+use crate::class_name;
 use crate::classes::{Partition, PowerLoss, registry};
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix, Trigger, whole_milliseconds};
@@ -18,7 +19,6 @@ use serde_json::Value;
 use std::time::Duration;
 
 const STREAM: u64 = 107;
-pub(super) const POWER_LOSS: &str = "power-loss";
 /// How long clients work before a round, so that they see what the last one has left.
 pub(super) const LEAD_IN: Duration = Duration::from_millis(100);
 /// How long a crashed node stays down, unless it is to be replaced.
@@ -88,7 +88,7 @@ impl<'a> Composer<'a> {
         if entry.shape.is_some() {
             Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
         }
-        if entry.fault == POWER_LOSS {
+        if entry.fault == class_name::POWER_LOSS {
             let torn =
                 [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
             PowerLoss::set_torn(&mut entry.how, self.random.weighted(&torn).unwrap_or_default());
@@ -106,8 +106,9 @@ impl<'a> Composer<'a> {
 
     /// Returns a brief crash that joins a round at `time`, under the same load. A disk has one fault at a time.
     pub(super) fn crash(&mut self, round: &[Entry], time: Duration) -> Option<Entry> {
-        let is_taken = round.iter().any(|entry| entry.fault == POWER_LOSS);
-        let classes = [(60, "kill"), (if is_taken { 0 } else { 40 }, POWER_LOSS)];
+        let is_taken = round.iter().any(|entry| entry.fault == class_name::POWER_LOSS);
+        let classes =
+            [(60, class_name::KILL), (if is_taken { 0 } else { 40 }, class_name::POWER_LOSS)];
         let mut crash = self.entry(&classes, round.first())?;
         crash.set_load_change(round.first()?.load_change());
         let id = round.iter().map(|entry| entry.id).max()? + 1;

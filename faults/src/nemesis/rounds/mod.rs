@@ -21,6 +21,7 @@ mod vigil;
 
 use super::sightings::{Stage, watch_all};
 use super::{Nemesis, PlayedSchedule};
+use crate::class_name;
 use crate::disk::WatchCommand;
 use crate::entry::{Entry, LoadChange, LoadMix};
 use crate::environment::Environment;
@@ -333,7 +334,7 @@ async fn outlast(
     let Ok(time) = timeout(fault.duration, awaited).await else { return pending().await };
     *takeover = Some(time);
     // Other shards go on without the node, so one partition outlasts the stated time in any case.
-    let stated_time = if fault.fault == "partition" { stated.take() } else { None };
+    let stated_time = if fault.fault == class_name::PARTITION { stated.take() } else { None };
     let owed = if time.is_none() { stated_time } else { None };
     let margin = time.unwrap_or_default().clamp(SHORTEST_MARGIN, LONGEST_MARGIN);
     sleep(owed.unwrap_or_default() + margin).await;

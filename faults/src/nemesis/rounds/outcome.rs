@@ -1,5 +1,6 @@
 //! What a round has shown, once the cluster has recovered from it.
 
+use crate::class_name;
 use crate::classes::registry;
 use crate::environment::{Receipt, Strike};
 use crate::schedule::rounds::restarts_nodes;
@@ -31,8 +32,10 @@ impl RoundOutcome {
 
     /// Returns how long each kill has kept its nodes down.
     pub(super) fn downtimes(&self) -> impl Iterator<Item = Duration> {
-        let kills =
-            self.receipts.iter().filter(|receipt| receipt.effective && receipt.fault == "kill");
+        let kills = self
+            .receipts
+            .iter()
+            .filter(|receipt| receipt.effective && receipt.fault == class_name::KILL);
         kills.filter_map(|receipt| {
             receipt.healed?.0.checked_sub(receipt.injected.0).map(Duration::from_nanos)
         })

@@ -7,6 +7,7 @@
 use super::Playback;
 use super::companions;
 use super::untested::UntestedClasses;
+use crate::class_name;
 use crate::classes::registry;
 use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::environment::{Environment, Receipt};
@@ -145,8 +146,9 @@ impl<'a> Pacer<'a> {
         let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
         let work = self.settings.work;
         if explores {
-            let is_beginning =
-                ["partition", "kill"].iter().any(|class| self.unplayed.contains(class));
+            let is_beginning = [class_name::PARTITION, class_name::KILL]
+                .iter()
+                .any(|class| self.unplayed.contains(class));
             let margin = work / 16;
             let is_short_of_time = !self.has_opened() && left < self.reserve() + margin;
             return is_beginning || is_short_of_time;

@@ -6,6 +6,7 @@
 
 use super::Playback;
 use super::pacer::SHORTEST_MARGIN;
+use crate::class_name;
 use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::environment::{Environment, Receipt};
 use crate::network::shape::PartitionShape;
@@ -192,8 +193,8 @@ fn with_slack(limit: Duration) -> Duration {
 /// Returns whether a fault cuts off, kills or pauses the leader at a fixed time.
 fn takes_leader_away(entry: &Entry) -> bool {
     let is_clean = match entry.fault.as_str() {
-        "partition" => entry.shape == Some(PartitionShape::Isolate),
-        class => ["kill", "pause"].contains(&class),
+        class_name::PARTITION => entry.shape == Some(PartitionShape::Isolate),
+        class => [class_name::KILL, class_name::PAUSE].contains(&class),
     };
     is_clean && entry.target == Target::Leader && matches!(entry.trigger, Trigger::At { .. })
 }

@@ -2,6 +2,7 @@
 //! the actual election timeout at the end.
 
 use super::{Round, restarts_nodes};
+use crate::class_name;
 use crate::classes::{DiskSlow, Partition, Slow, registry};
 use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::fault::{Capability, Draft, Fault};
@@ -43,21 +44,21 @@ const UNSEAT: [(u64, Step); 6] = [
     (35, divide(PartitionShape::Isolate, Target::Leader, NOW, (600, 1800))),
     (20, divide(PartitionShape::Halves, Target::Leader, NOW, (600, 1800))),
     (10, divide(PartitionShape::OneWayOut, Target::Leader, NOW, (600, 1800))),
-    (15, step("kill", Target::Leader, NOW, (300, 1500))),
-    (10, step("pause", Target::Leader, NOW, (600, 1800))),
-    (10, step("transfer", Target::Follower, NOW, (100, 100))),
+    (15, step(class_name::KILL, Target::Leader, NOW, (300, 1500))),
+    (10, step(class_name::PAUSE, Target::Leader, NOW, (600, 1800))),
+    (10, step(class_name::TRANSFER, Target::Follower, NOW, (100, 100))),
 ];
 
 /// The fault classes used in a storm (a round of short, overlapping random faults), with their weights.
 const STORM: [(u64, &str); 8] = [
-    (38, "partition"),
-    (16, "kill"),
-    (8, "pause"),
-    (10, "power-loss"),
-    (12, "transfer"),
-    (6, "snapshot"),
-    (5, "client-cut"),
-    (5, "unreachable"),
+    (38, class_name::PARTITION),
+    (16, class_name::KILL),
+    (8, class_name::PAUSE),
+    (10, class_name::POWER_LOSS),
+    (12, class_name::TRANSFER),
+    (6, class_name::SNAPSHOT),
+    (5, class_name::CLIENT_CUT),
+    (5, class_name::UNREACHABLE),
 ];
 
 const fn ms(milliseconds: u64) -> Duration {
@@ -233,7 +234,7 @@ impl<'a> RoundBuilder<'a> {
     /// Cuts off or restarts a follower, too briefly for an election.
     fn interrupt_follower(&mut self, trigger: Trigger) {
         let cut = divide(PartitionShape::Isolate, Target::Follower, NOW, (100, 400));
-        let kill = step("kill", Target::Follower, NOW, (40, 40));
+        let kill = step(class_name::KILL, Target::Follower, NOW, (40, 40));
         let step = if self.random.chance(50) { cut } else { kill };
         let entry = self.step_entry(&step, trigger);
         self.entries.extend(entry);
@@ -291,7 +292,7 @@ impl<'a> RoundBuilder<'a> {
         let (Some(same_as), Some(end)) = (last.map(|entry| entry.id), end) else { return };
         if self.random.chance(RESTART_PERCENT) {
             let time = end + self.random.between(ms(60), ms(300));
-            let kill = step("kill", Target::Follower, NOW, (40, 40));
+            let kill = step(class_name::KILL, Target::Follower, NOW, (40, 40));
             let entry = self.step_entry(&kill, Trigger::At { time });
             self.entries.extend(entry.map(|entry| Entry { same_as: Some(same_as), ..entry }));
         }
@@ -310,15 +311,16 @@ impl<'a> RoundBuilder<'a> {
     fn add_delays(&mut self, delay_ms: u64) {
         let length = self.entries.iter().map(Entry::latest_end).max();
         let Some(duration) = length else { return };
-        let mut choices = vec![(60, "slow"), (30, "disk-slow"), (25, "message")];
+        let mut choices =
+            vec![(60, class_name::SLOW), (30, class_name::DISK_SLOW), (25, class_name::MESSAGE)];
         choices.retain(|(_, class)| self.available(class).is_some());
         let Some(fault) = self.random.weighted(&choices).and_then(registry::by_name) else {
             return;
         };
         let mut draft = Draft { target: Target::All, duration, ..self.draft(fault) };
         match fault.name() {
-            "slow" => draft.how = Slow::with_latency(delay_ms, delay_ms / 2),
-            "disk-slow" => draft.how = DiskSlow::with_delay(delay_ms * 2),
+            class_name::SLOW => draft.how = Slow::with_latency(delay_ms, delay_ms / 2),
+            class_name::DISK_SLOW => draft.how = DiskSlow::with_delay(delay_ms * 2),
             _ => {}
         }
         let uses_disks =
@@ -339,7 +341,7 @@ impl<'a> RoundBuilder<'a> {
     fn unseating(&mut self, trigger: Trigger, may_kill: bool) -> Option<Entry> {
         let mut choices = UNSEAT.to_vec();
         choices.retain(|(_, step)| self.available(step.fault).is_some());
-        choices.retain(|(_, step)| may_kill || step.fault != "kill");
+        choices.retain(|(_, step)| may_kill || step.fault != class_name::KILL);
         let step = self.random.weighted(&choices)?;
         self.step_entry(&step, trigger)
     }

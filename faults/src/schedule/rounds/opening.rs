@@ -6,6 +6,7 @@
 
 use super::builder::{RoundBuilder, USUAL_ELECTION};
 use super::{Round, RoundOptions, restarts_nodes};
+use crate::class_name;
 use crate::entry::Entry;
 use crate::fault::Fault;
 use crate::network::shape::PartitionShape::Isolate;
@@ -20,8 +21,8 @@ const USUAL_FAILOVER: Duration = Duration::from_millis(500);
 /// The faults that make other nodes take over from the leader.
 const FAILOVERS: [Step; 3] = [
     divide(Isolate, Leader, NOW, (750, 750)),
-    step("pause", Leader, NOW, (750, 750)),
-    step("kill", Leader, NOW, (750, 750)),
+    step(class_name::PAUSE, Leader, NOW, (750, 750)),
+    step(class_name::KILL, Leader, NOW, (750, 750)),
 ];
 /// How long these faults last if the election timeout is known: two elections, and some writes through the new leader.
 const TWO_ELECTIONS: (u64, u64) = (1500, 1500);
@@ -58,7 +59,7 @@ pub(super) fn draw(
     random.shuffle(&mut classes);
     classes.sort_by_key(|fault| {
         let is_first = fault.name() == FOLLOWER_CUT.fault;
-        let is_second = options.shuffles_opening && fault.name() == "kill";
+        let is_second = options.shuffles_opening && fault.name() == class_name::KILL;
         let early = [options.favours(*fault), is_first, is_second];
         let value = [!restarts_nodes(*fault), fault.is_core(), fault.has_shapes()];
         let value = if options.shuffles_opening { [false; 3] } else { value };

@@ -1,6 +1,7 @@
 //! Short recipes that must hit a window of a few milliseconds. A batch of rounds holds each of them several times.
 
 use super::recipes::{AT_CRASH_POINT, BRIEF, TOGETHER, with};
+use crate::class_name;
 use crate::network::link::Heal;
 use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
@@ -15,7 +16,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(OneWayIn, LeaderMinority, NOW, (300, 400)),
-            step("transfer", Follower, After(1, 1), BRIEF),
+            step(class_name::TRANSFER, Follower, After(1, 1), BRIEF),
         ],
     },
     Recipe {
@@ -43,7 +44,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Leader, NOW, (650, 800)),
-            step("transfer", Follower, After(100, 170), BRIEF).before_heal_of(0),
+            step(class_name::TRANSFER, Follower, After(100, 170), BRIEF).before_heal_of(0),
         ],
     },
     Recipe {
@@ -51,8 +52,8 @@ pub(super) static RACES: &[Recipe] = &[
         about: "the target of a transfer campaigns only after the leader has given up and committed more",
         start: Start::End,
         steps: &[
-            step("pause", Follower, NOW, (700, 900)),
-            step("transfer", Follower, After(1, 2), BRIEF).same_as(0),
+            step(class_name::PAUSE, Follower, NOW, (700, 900)),
+            step(class_name::TRANSFER, Follower, After(1, 2), BRIEF).same_as(0),
         ],
     },
     Recipe {
@@ -61,7 +62,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Leader, NOW, (400, 700)),
-            step("membership", Follower, After(3, 3), BRIEF),
+            step(class_name::MEMBERSHIP, Follower, After(3, 3), BRIEF),
         ],
     },
     Recipe {
@@ -70,11 +71,11 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Followers, NOW, (400, 600)),
-            step("snapshot", Leader, After(60, 100), BRIEF).before_heal_of(0),
-            with(AT_CRASH_POINT, step("power-loss", Followers, After(10, 10), BRIEF))
+            step(class_name::SNAPSHOT, Leader, After(60, 100), BRIEF).before_heal_of(0),
+            with(AT_CRASH_POINT, step(class_name::POWER_LOSS, Followers, After(10, 10), BRIEF))
                 .same_as(0)
                 .before_heal_of(0),
-            step("kill", Followers, After(100, 200), BRIEF).same_as(0).once_healed(2),
+            step(class_name::KILL, Followers, After(100, 200), BRIEF).same_as(0).once_healed(2),
         ],
     },
     Recipe {
@@ -83,10 +84,10 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Follower, NOW, (350, 350)),
-            step("snapshot", Leader, After(60, 100), BRIEF).before_heal_of(0),
+            step(class_name::SNAPSHOT, Leader, After(60, 100), BRIEF).before_heal_of(0),
             with(
                 r#"{"bytes_per_second":250000}"#,
-                step("slow", Follower, After(20, 20), (600, 600)),
+                step(class_name::SLOW, Follower, After(20, 20), (600, 600)),
             )
             .same_as(0)
             .before_heal_of(0),
@@ -102,7 +103,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Followers, NOW, (350, 350)),
-            with(TOGETHER, step("crash", All, After(150, 250), BRIEF)),
+            with(TOGETHER, step(class_name::CRASH, All, After(150, 250), BRIEF)),
         ],
     },
     Recipe {
@@ -110,8 +111,8 @@ pub(super) static RACES: &[Recipe] = &[
         about: "a node raises its term unnoticed, and returns to a leader of the term before",
         start: Start::End,
         steps: &[
-            with(r#"{"latency_ms":70}"#, step("slow", Follower, NOW, (250, 250))),
-            step("transfer", Follower, After(1, 1), BRIEF).same_as(0),
+            with(r#"{"latency_ms":70}"#, step(class_name::SLOW, Follower, NOW, (250, 250))),
+            step(class_name::TRANSFER, Follower, After(1, 1), BRIEF).same_as(0),
             Step {
                 heal: Some(Heal::Cut),
                 ..divide(OneWayOut, Follower, After(110, 170), (200, 300)).same_as(0)
@@ -129,8 +130,8 @@ pub(super) static RACES: &[Recipe] = &[
         about: "all nodes lose power while they write a snapshot or compact their logs",
         start: Start::End,
         steps: &[
-            with(AT_CRASH_POINT, step("power-loss", All, NOW, BRIEF)),
-            step("snapshot", All, After(5, 20), BRIEF),
+            with(AT_CRASH_POINT, step(class_name::POWER_LOSS, All, NOW, BRIEF)),
+            step(class_name::SNAPSHOT, All, After(5, 20), BRIEF),
         ],
     },
     Recipe {
@@ -139,7 +140,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             delay(All, NOW, (400, 400)),
-            step("disk-error", Leader, After(100, 150), (200, 200)),
+            step(class_name::DISK_ERROR, Leader, After(100, 150), (200, 200)),
         ],
     },
     Recipe {
@@ -148,7 +149,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Leader, NOW, (750, 750)),
-            step("snapshot", Leader, After(100, 250), BRIEF).before_heal_of(0),
+            step(class_name::SNAPSHOT, Leader, After(100, 250), BRIEF).before_heal_of(0),
         ],
     },
     Recipe {
@@ -165,7 +166,7 @@ pub(super) static RACES: &[Recipe] = &[
         about: "a leader has a majority only if it counts a learner",
         start: Start::End,
         steps: &[
-            with(STAYS_LEARNER, step("membership", Follower, NOW, (20, 20))),
+            with(STAYS_LEARNER, step(class_name::MEMBERSHIP, Follower, NOW, (20, 20))),
             divide(Isolate, Followers, After(550, 650), (300, 300)),
         ],
     },
@@ -175,7 +176,7 @@ pub(super) static RACES: &[Recipe] = &[
         start: Start::End,
         steps: &[with(
             r#"{"mode":"follow","pause_ms":1}"#,
-            step("restore", All, NOW, (6000, 6000)),
+            step(class_name::RESTORE, All, NOW, (6000, 6000)),
         )],
     },
 ];

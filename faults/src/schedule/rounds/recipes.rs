@@ -1,6 +1,7 @@
 //! Recipes that come early in each batch. Most of them briefly leave no majority, so only a system that survives an
 //! outage gets them.
 
+use crate::class_name;
 use crate::network::shape::PartitionShape::{Isolate, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader, Majority};
@@ -21,8 +22,11 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "all nodes lose power, and again after they have written behind the torn ends of their logs",
         start: Start::AnyTime,
         steps: &[
-            with(r#"{"slow_ms":150,"torn":"sectors"}"#, step("power-loss", All, NOW, BRIEF)),
-            step("power-loss", All, After(200, 600), BRIEF).once_healed(0),
+            with(
+                r#"{"slow_ms":150,"torn":"sectors"}"#,
+                step(class_name::POWER_LOSS, All, NOW, BRIEF),
+            ),
+            step(class_name::POWER_LOSS, All, After(200, 600), BRIEF).once_healed(0),
         ],
     },
     Recipe {
@@ -30,8 +34,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "all nodes lose power while they store their votes",
         start: Start::AnyTime,
         steps: &[
-            step("power-loss", All, NOW, BRIEF),
-            step("transfer", Follower, After(0, 10), BRIEF),
+            step(class_name::POWER_LOSS, All, NOW, BRIEF),
+            step(class_name::TRANSFER, Follower, After(0, 10), BRIEF),
         ],
     },
     Recipe {
@@ -39,8 +43,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "votes and entries take long to reach the disks, and must not count before",
         start: Start::AnyTime,
         steps: &[
-            with(r#"{"ms":130}"#, step("disk-slow", All, NOW, (1500, 1900))),
-            step("transfer", Follower, After(100, 300), BRIEF),
+            with(r#"{"ms":130}"#, step(class_name::DISK_SLOW, All, NOW, (1500, 1900))),
+            step(class_name::TRANSFER, Follower, After(100, 300), BRIEF),
         ],
     },
     Recipe {
@@ -49,7 +53,7 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::AnyTime,
         steps: &[
             divide(Isolate, Followers, NOW, (800, 1200)),
-            step("power-loss", Leader, After(50, 150), (400, 1200)),
+            step(class_name::POWER_LOSS, Leader, After(50, 150), (400, 1200)),
         ],
     },
     Recipe {
@@ -58,8 +62,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::AnyTime,
         steps: &[
             divide(Isolate, Leader, NOW, (900, 1200)),
-            step("snapshot", Leader, After(100, 200), BRIEF).before_heal_of(0),
-            with(AT_CRASH_POINT, step("power-loss", Follower, After(10, 10), BRIEF))
+            step(class_name::SNAPSHOT, Leader, After(100, 200), BRIEF).before_heal_of(0),
+            with(AT_CRASH_POINT, step(class_name::POWER_LOSS, Follower, After(10, 10), BRIEF))
                 .same_as(0)
                 .before_heal_of(0),
         ],
@@ -69,8 +73,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "a snapshot is held up until the next leader has brought its receiver up to date",
         start: Start::AnyTime,
         steps: &[
-            step("kill", Follower, NOW, (500, 700)),
-            step("snapshot", Leader, After(100, 200), BRIEF).before_heal_of(0),
+            step(class_name::KILL, Follower, NOW, (500, 700)),
+            step(class_name::SNAPSHOT, Leader, After(100, 200), BRIEF).before_heal_of(0),
             delay(Leader, After(20, 50), (700, 700)).before_heal_of(0),
             divide(Isolate, Leader, After(0, 350), (900, 1300)).once_healed(0),
         ],
@@ -82,16 +86,16 @@ pub(super) static RECIPES: &[Recipe] = &[
         steps: &[
             with(
                 r#"{"accept":"reset","established":"reset"}"#,
-                step("unreachable", Follower, NOW, (700, 1100)),
+                step(class_name::UNREACHABLE, Follower, NOW, (700, 1100)),
             ),
-            step("transfer", Follower, After(2, 100), BRIEF).same_as(0),
+            step(class_name::TRANSFER, Follower, After(2, 100), BRIEF).same_as(0),
         ],
     },
     Recipe {
         name: "syncs-fail-everywhere",
         about: "no disk writes anything, and every node must stop instead of trusting a second sync",
         start: Start::AnyTime,
-        steps: &[with(r#"{"syncs":"every"}"#, step("disk-error", All, NOW, (400, 600)))],
+        steps: &[with(r#"{"syncs":"every"}"#, step(class_name::DISK_ERROR, All, NOW, (400, 600)))],
     },
     Recipe {
         name: "elections-in-disorder",
@@ -100,16 +104,16 @@ pub(super) static RECIPES: &[Recipe] = &[
         steps: &[
             with(
                 r#"{"drop_request":0.2,"duplicate":0.4,"delay_ms":[0,330],"replay":true}"#,
-                step("message", All, NOW, (3000, 3000)),
+                step(class_name::MESSAGE, All, NOW, (3000, 3000)),
             ),
-            step("transfer", Follower, After(100, 300), BRIEF),
+            step(class_name::TRANSFER, Follower, After(100, 300), BRIEF),
         ],
     },
     Recipe {
         name: "removed-leader-lingers",
         about: "a leader removes itself and keeps running, and must neither campaign nor serve reads",
         start: Start::End,
-        steps: &[with(LINGERS, step("membership", Leader, NOW, (1500, 1500)))],
+        steps: &[with(LINGERS, step(class_name::MEMBERSHIP, Leader, NOW, (1500, 1500)))],
     },
     Recipe {
         name: "majority-is-removed",
@@ -117,7 +121,7 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Majority, NOW, (650, 800)),
-            with(LINGERS, step("membership", Majority, After(2, 2), BRIEF)).same_as(0),
+            with(LINGERS, step(class_name::MEMBERSHIP, Majority, After(2, 2), BRIEF)).same_as(0),
         ],
     },
     Recipe {
@@ -125,8 +129,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "the sync of a new snapshot fails, so the snapshot must not replace the log",
         start: Start::End,
         steps: &[
-            with(r#"{"syncs":"new-file"}"#, step("disk-error", All, NOW, (200, 200))),
-            step("snapshot", All, After(10, 10), BRIEF),
+            with(r#"{"syncs":"new-file"}"#, step(class_name::DISK_ERROR, All, NOW, (200, 200))),
+            step(class_name::SNAPSHOT, All, After(10, 10), BRIEF),
         ],
     },
     Recipe {
@@ -135,7 +139,7 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[with(
             r#"{"duplicate":0.2,"replay":true}"#,
-            step("message", All, NOW, (1500, 1500)),
+            step(class_name::MESSAGE, All, NOW, (1500, 1500)),
         )],
     },
     Recipe {
@@ -143,10 +147,10 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "a leader leads again, meets the messages of its earlier term, and is cut off",
         start: Start::End,
         steps: &[
-            step("snapshot", Leader, NOW, BRIEF),
-            step("transfer", Follower, After(200, 200), BRIEF),
-            step("transfer", Follower, After(400, 400), BRIEF).same_as(0),
-            with(r#"{"replay":true}"#, step("message", All, After(400, 400), (600, 600))),
+            step(class_name::SNAPSHOT, Leader, NOW, BRIEF),
+            step(class_name::TRANSFER, Follower, After(200, 200), BRIEF),
+            step(class_name::TRANSFER, Follower, After(400, 400), BRIEF).same_as(0),
+            with(r#"{"replay":true}"#, step(class_name::MESSAGE, All, After(400, 400), (600, 600))),
             divide(Isolate, Leader, After(850, 1000), (700, 900)),
         ],
     },
@@ -156,29 +160,31 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             divide(Isolate, Follower, NOW, (1900, 1900)),
-            step("membership", Follower, After(10, 10), BRIEF),
-            step("transfer", Follower, After(300, 400), BRIEF).same_as(1).before_heal_of(0),
+            step(class_name::MEMBERSHIP, Follower, After(10, 10), BRIEF),
+            step(class_name::TRANSFER, Follower, After(300, 400), BRIEF)
+                .same_as(1)
+                .before_heal_of(0),
         ],
     },
     Recipe {
         name: "disks-fill-and-clear",
         about: "all disks are full for a while, and the nodes must notice without a restart that there is space again",
         start: Start::End,
-        steps: &[with(r#"{"restart":false}"#, step("disk-full", All, NOW, (2400, 2400)))],
+        steps: &[with(r#"{"restart":false}"#, step(class_name::DISK_FULL, All, NOW, (2400, 2400)))],
     },
     Recipe {
         name: "full-disks-restart",
         about: "all nodes restart after their disks were full, and must have everything that they acknowledged",
         start: Start::End,
-        steps: &[with(r#"{"restart":true}"#, step("disk-full", All, NOW, (3000, 3000)))],
+        steps: &[with(r#"{"restart":true}"#, step(class_name::DISK_FULL, All, NOW, (3000, 3000)))],
     },
     Recipe {
         name: "slow-disks-start",
         about: "all nodes restart, and reads queue up before the new leader has committed and applied its log",
         start: Start::End,
         steps: &[
-            with(r#"{"ms":50}"#, step("disk-slow", All, NOW, (1600, 1600))),
-            with(TOGETHER, step("crash", All, After(20, 100), BRIEF)),
+            with(r#"{"ms":50}"#, step(class_name::DISK_SLOW, All, NOW, (1600, 1600))),
+            with(TOGETHER, step(class_name::CRASH, All, After(20, 100), BRIEF)),
         ],
     },
     Recipe {
@@ -186,7 +192,7 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "a leader that is no longer heard still receives answers to its earlier messages",
         start: Start::AnyTime,
         steps: &[
-            with(r#"{"latency_ms":220}"#, step("slow", Leader, NOW, (1100, 1100))),
+            with(r#"{"latency_ms":220}"#, step(class_name::SLOW, Leader, NOW, (1100, 1100))),
             divide(OneWayOut, Leader, After(15, 300), (900, 1100)).same_as(0),
         ],
     },
@@ -195,9 +201,12 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "the wall clock of a paused leader is set back, and the leader resumes alone",
         start: Start::AnyTime,
         steps: &[
-            with(r#"{"alone_percent":35}"#, step("pause", Leader, NOW, (1200, 1600))),
-            with(r#"{"step_ms":-5000}"#, step("clock", Leader, After(30, 60), (1300, 1300)))
-                .same_as(0),
+            with(r#"{"alone_percent":35}"#, step(class_name::PAUSE, Leader, NOW, (1200, 1600))),
+            with(
+                r#"{"step_ms":-5000}"#,
+                step(class_name::CLOCK, Leader, After(30, 60), (1300, 1300)),
+            )
+            .same_as(0),
         ],
     },
     Recipe {
@@ -205,9 +214,9 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "clients repeat writes that were applied before a snapshot and a restart",
         start: Start::AnyTime,
         steps: &[
-            with(r#"{"held":"answers"}"#, step("client-cut", Leader, NOW, (400, 800))),
-            step("snapshot", All, After(150, 200), BRIEF),
-            step("kill", Leader, After(300, 400), BRIEF),
+            with(r#"{"held":"answers"}"#, step(class_name::CLIENT_CUT, Leader, NOW, (400, 800))),
+            step(class_name::SNAPSHOT, All, After(150, 200), BRIEF),
+            step(class_name::KILL, Leader, After(300, 400), BRIEF),
         ],
     },
     Recipe {
@@ -216,8 +225,8 @@ pub(super) static RECIPES: &[Recipe] = &[
         start: Start::AnyTime,
         steps: &[
             delay(All, NOW, (900, 900)),
-            step("membership", Follower, After(5, 5), BRIEF),
-            step("kill", Leader, After(110, 170), (300, 900)),
+            step(class_name::MEMBERSHIP, Follower, After(5, 5), BRIEF),
+            step(class_name::KILL, Leader, After(110, 170), (300, 900)),
         ],
     },
 ];

@@ -3,6 +3,7 @@
 
 use super::recipes::{BRIEF, TOGETHER, with};
 use super::{Round, RoundKind, RoundOptions};
+use crate::class_name;
 use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::Capability;
@@ -29,13 +30,13 @@ const LOSE_FOLLOWERS_AGAIN: Step = Step { when: After(150, 300), ..LOSE_FOLLOWER
 /// Holds all answers to clients for as long as a handover takes, and then resets their connections.
 const LOSE_ANSWERS: Step = Step {
     heal: Some(Heal::Cut),
-    ..with(r#"{"held":"answers"}"#, step("client-cut", All, NOW, (2000, 2000)))
+    ..with(r#"{"held":"answers"}"#, step(class_name::CLIENT_CUT, All, NOW, (2000, 2000)))
 };
 
 /// Returns a step that delays all messages, so that each round of consensus takes long enough to be hit. A transaction
 /// takes several rounds, and would time out under the delays of the other recipes.
 const fn widen(lasts: u64) -> Step {
-    with(r#"{"latency_ms":10,"jitter_ms":25}"#, step("slow", All, NOW, (lasts, lasts)))
+    with(r#"{"latency_ms":10,"jitter_ms":25}"#, step(class_name::SLOW, All, NOW, (lasts, lasts)))
 }
 
 static RECIPES: &[Recipe] = &[
@@ -45,26 +46,26 @@ static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[with(
             r#"{"latency_ms":30,"jitter_ms":80}"#,
-            step("slow", Leader, NOW, (1500, 1500)),
+            step(class_name::SLOW, Leader, NOW, (1500, 1500)),
         )],
     },
     Recipe {
         name: "commits-stored-slowly",
         about: "a transaction is acknowledged long before all its shards have stored the decision",
         start: Start::End,
-        steps: &[with(r#"{"ms":80}"#, step("disk-slow", All, NOW, (1500, 1500)))],
+        steps: &[with(r#"{"ms":80}"#, step(class_name::DISK_SLOW, All, NOW, (1500, 1500)))],
     },
     Recipe {
         name: "prepared-leader-crashes",
         about: "the leader of a shard crashes between the prepare and the commit of a transaction",
         start: Start::End,
-        steps: &[widen(700), step("kill", Leader, After(300, 600), (300, 900))],
+        steps: &[widen(700), step(class_name::KILL, Leader, After(300, 600), (300, 900))],
     },
     Recipe {
         name: "prepared-cluster-crashes",
         about: "all nodes crash between the prepare and the commit of a transaction",
         start: Start::End,
-        steps: &[widen(600), with(TOGETHER, step("crash", All, After(300, 550), BRIEF))],
+        steps: &[widen(600), with(TOGETHER, step(class_name::CRASH, All, After(300, 550), BRIEF))],
     },
     Recipe {
         name: "prepare-not-replicated",
@@ -92,7 +93,7 @@ static RECIPES: &[Recipe] = &[
         name: "slow-move",
         about: "keys change and transactions are prepared while their shard is copied",
         start: Start::End,
-        steps: &[widen(1800), step("move", Leader, After(100, 200), BRIEF)],
+        steps: &[widen(1800), step(class_name::MOVE, Leader, After(100, 200), BRIEF)],
     },
     Recipe {
         name: "move-loses-leader",
@@ -100,8 +101,8 @@ static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             widen(1000),
-            step("move", Leader, After(20, 20), BRIEF),
-            step("kill", Leader, After(100, 900), (300, 900)),
+            step(class_name::MOVE, Leader, After(20, 20), BRIEF),
+            step(class_name::KILL, Leader, After(100, 900), (300, 900)),
         ],
     },
     Recipe {
@@ -110,8 +111,8 @@ static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             with(FROM_MAP, divide(Isolate, Follower, NOW, (7000, 7000))),
-            step("split", Leader, After(20, 20), BRIEF),
-            step("split", Follower, After(1200, 1200), BRIEF),
+            step(class_name::SPLIT, Leader, After(20, 20), BRIEF),
+            step(class_name::SPLIT, Follower, After(1200, 1200), BRIEF),
         ],
     },
     Recipe {
@@ -120,21 +121,21 @@ static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             with(FROM_MAP, divide(Isolate, Follower, NOW, (5500, 5500))),
-            step("move", Leader, After(20, 20), BRIEF),
-            step("move", Follower, After(1500, 1500), BRIEF),
+            step(class_name::MOVE, Leader, After(20, 20), BRIEF),
+            step(class_name::MOVE, Follower, After(1500, 1500), BRIEF),
         ],
     },
     Recipe {
         name: "retries-follow-keys",
         about: "clients repeat writes that were applied before their keys were handed over",
         start: Start::End,
-        steps: &[LOSE_ANSWERS, step("move", Leader, After(200, 400), BRIEF)],
+        steps: &[LOSE_ANSWERS, step(class_name::MOVE, Leader, After(200, 400), BRIEF)],
     },
     Recipe {
         name: "retries-straddle-split",
         about: "clients repeat writes that were applied before their shard was split",
         start: Start::End,
-        steps: &[LOSE_ANSWERS, step("split", Leader, After(200, 400), BRIEF)],
+        steps: &[LOSE_ANSWERS, step(class_name::SPLIT, Leader, After(200, 400), BRIEF)],
     },
 ];
 

@@ -10,6 +10,7 @@ use crate::engine::observer::groups::Groups;
 use crate::engine::observer::{ClusterView, KindView};
 use crate::engine::replicas::Breaks;
 use crate::engine::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
+use faults::class_name;
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
@@ -369,7 +370,7 @@ impl NemesisHooks {
         let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
         self.state.lock().active.insert(id, (name.to_owned(), detail.clone()));
         // A flapping link delivers part of the time.
-        if fault != "flap" {
+        if fault != class_name::FLAP {
             self.state.lock().held_links.insert(id, cut);
         }
         let injected = Input::Injected { id, is_handover: is_handover(fault) };

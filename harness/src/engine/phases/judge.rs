@@ -102,7 +102,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     if verdict.harness.starved {
         let machine =
             if run.plan.hosts.is_empty() { "this machine" } else { "this machine or a host" };
-        run.warn(format!("{machine} was starved at times, which may have slowed the cluster"));
+        run.warn(format!("{machine} was overloaded at times, which may have slowed the cluster"));
     }
     if run.load.has_history() {
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });

@@ -171,7 +171,7 @@ impl Exits {
         let text = describe(crash, reason(crash));
         let is_late = matches!(crash.kind, CrashKind::NotReady | CrashKind::Loop(_));
         if is_late && is_excused(facts, crash.time) {
-            self.doubtful.push(format!("{text}; but a machine of the run was starved"));
+            self.doubtful.push(format!("{text}; but a machine of the run was overloaded"));
         } else {
             if self.first_crashed.is_none() {
                 self.first_crashed = Some(crash.node);

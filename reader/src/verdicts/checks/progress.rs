@@ -8,6 +8,7 @@ use crate::verdicts::Verdict;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use faults::Receipt;
+use faults::class_name;
 use history::Nanos;
 use records::event::Phase;
 use records::plan::PlanRecord;
@@ -66,7 +67,10 @@ fn has_waited_too_long(facts: &Facts<'_>, since: Nanos) -> bool {
 /// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.
 fn unplayed(facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Shortfall> {
     let mut parts = vec![
-        (failover::part(facts, plan, receipts), Remedy::Round(Some("partition".to_owned()))),
+        (
+            failover::part(facts, plan, receipts),
+            Remedy::Round(Some(class_name::PARTITION.to_owned())),
+        ),
         (upgrades::part(facts, plan, receipts), Remedy::Patience),
     ];
     parts.extend(moments::missed(plan, receipts).map(|part| (part, Remedy::Round(None))));

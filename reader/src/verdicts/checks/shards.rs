@@ -7,6 +7,7 @@
 use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::ShardMap;
+use faults::class_name;
 use history::NodeId;
 use records::plan::PlanRecord;
 use records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
@@ -185,7 +186,8 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
 /// Returns a warning about the parts of a run that never reach a shard.
 pub(in crate::verdicts) fn map_only_warning(plan: &PlanRecord) -> Option<String> {
     let faults = plan.faults.iter().map(String::as_str);
-    let faults = faults.filter(|class| matches!(*class, "snapshot" | "transfer"));
+    let faults =
+        faults.filter(|class| matches!(*class, class_name::SNAPSHOT | class_name::TRANSFER));
     let parts: Vec<&str> = faults.chain(plan.relays.map(|_| "--relays")).collect();
     (!parts.is_empty())
         .then(|| format!("`{}` concerned only the group that keeps the map", parts.join("`, `")))

@@ -2,6 +2,7 @@
 //! one, from the history.
 
 use super::facts::{Course, Injection};
+use faults::class_name;
 use faults::{Cause, Link, PartitionShape, Receipt, SmallForm};
 use history::{Event, Nanos, NodeId};
 use records::values::text::label;
@@ -119,8 +120,10 @@ fn from_receipt(receipt: &Receipt) -> Injection {
 fn course(receipt: &Receipt) -> Course {
     match receipt.fault.as_str() {
         _ if receipt.in_effect.is_none() => Course::NotInjected,
-        "crash" if faults::Crash::is_rolling(&receipt.how) => Course::Rolling,
-        "power-loss" if faults::PowerLoss::has_slow_syncs(&receipt.how) => Course::SlowSyncsFirst,
+        class_name::CRASH if faults::Crash::is_rolling(&receipt.how) => Course::Rolling,
+        class_name::POWER_LOSS if faults::PowerLoss::has_slow_syncs(&receipt.how) => {
+            Course::SlowSyncsFirst
+        }
         _ => faults::Pause::paused_until(receipt).map_or(Course::Steady, Course::PausedUntil),
     }
 }
@@ -134,7 +137,7 @@ impl Injection {
 
     /// Returns the links that describe the fault. The sides of a pause would not tell which of them was paused.
     fn shown_cut(&self) -> Vec<(NodeId, NodeId)> {
-        if self.fault == "pause" && !self.nodes.is_empty() {
+        if self.fault == class_name::PAUSE && !self.nodes.is_empty() {
             return Vec::new();
         }
         self.cut.iter().map(|Link { from, to }| (*from, *to)).collect()
@@ -162,8 +165,8 @@ impl Injection {
     pub(crate) fn noun(&self) -> String {
         match self.fault.as_str() {
             _ if self.form == Some(SmallForm::OrderlyStop) => "an orderly stop".to_owned(),
-            "power-loss" => "a power loss".to_owned(),
-            "kill" | "crash" => "a kill".to_owned(),
+            class_name::POWER_LOSS => "a power loss".to_owned(),
+            class_name::KILL | class_name::CRASH => "a kill".to_owned(),
             class => format!("the fault {class}"),
         }
     }
@@ -179,19 +182,23 @@ impl Injection {
         let sides = Vec::from_iter(self.sides().iter().map(|side| names(side)));
         let is_split = *shape != Some(PartitionShape::Bridge);
         let text = match (fault.as_str(), &sides[..]) {
-            ("partition", [few, many]) if is_split => format!("{few} cut off from {many}"),
-            ("partition", _) => match shape {
+            (class_name::PARTITION, [few, many]) if is_split => {
+                format!("{few} cut off from {many}")
+            }
+            (class_name::PARTITION, _) => match shape {
                 Some(PartitionShape::OneWayIn) => format!("traffic to {nodes} cut off"),
                 Some(PartitionShape::OneWayOut) => format!("traffic from {nodes} cut off"),
                 _ => format!("network partition {detail}"),
             },
-            ("power-loss", []) => format!("{nodes} lost power"),
-            ("disk-slow", []) => format!("syncs of {nodes} slowed"),
-            ("wipe", []) => format!("data of {nodes} wiped"),
-            ("move" | "split", []) => format!("{fault} of a shard"),
-            ("kill" | "crash", []) => format!("{nodes} killed"),
-            ("pause", []) => format!("{nodes} paused"),
-            ("flap", [few, many]) if is_split => format!("{few} cut off from {many} on and off"),
+            (class_name::POWER_LOSS, []) => format!("{nodes} lost power"),
+            (class_name::DISK_SLOW, []) => format!("syncs of {nodes} slowed"),
+            (class_name::WIPE, []) => format!("data of {nodes} wiped"),
+            (class_name::MOVE | class_name::SPLIT, []) => format!("{fault} of a shard"),
+            (class_name::KILL | class_name::CRASH, []) => format!("{nodes} killed"),
+            (class_name::PAUSE, []) => format!("{nodes} paused"),
+            (class_name::FLAP, [few, many]) if is_split => {
+                format!("{few} cut off from {many} on and off")
+            }
             (_, [few, many]) if is_split => format!("{fault}, with {few} cut off from {many}"),
             _ => format!("{fault} {detail}"),
         };

@@ -5,6 +5,7 @@
 //! run again while it is still cut off.
 
 use crate::verdicts::evidence::facts::{Course, Injection};
+use faults::class_name;
 use faults::{Fault, Receipt, registry};
 use history::{Nanos, NodeId};
 use records::values::text::duration;
@@ -22,7 +23,7 @@ impl Injection {
     /// Returns whether the fault did anything to the system. `None` if that is unknown.
     pub(crate) fn had_effect(&self, observations: &[Observation]) -> Option<bool> {
         let is_injected = self.course != Course::NotInjected;
-        let stops_nodes = self.ends_processes() || self.fault == "pause";
+        let stops_nodes = self.ends_processes() || self.fault == class_name::PAUSE;
         if self.course == Course::Unrecorded {
             return None;
         }
@@ -98,7 +99,7 @@ impl Injection {
             return Some(self);
         }
         let is_slowing = self.course == Course::SlowSyncsFirst && self.began <= time;
-        let fault = "disk-slow".to_owned();
+        let fault = class_name::DISK_SLOW.to_owned();
         is_slowing.then_some(Self { fault, start: self.began, end: Some(self.start), ..self })
     }
 
@@ -107,7 +108,9 @@ impl Injection {
         let Course::PausedUntil(end) = self.course else { return vec![self.clone()] };
         let mut bars = vec![Self { cut: Vec::new(), end: Some(end), ..self.clone() }];
         if !self.cut.is_empty() {
-            bars.push(Self { fault: "partition".to_owned(), ..self.clone() }.with_detail());
+            bars.push(
+                Self { fault: class_name::PARTITION.to_owned(), ..self.clone() }.with_detail(),
+            );
         }
         bars
     }
@@ -116,7 +119,7 @@ impl Injection {
     pub(super) fn summary(&self) -> String {
         match self.course {
             Course::Rolling if self.nodes.len() > 1 => self.caption() + " in turn",
-            _ if self.fault == "pause" && !self.cut.is_empty() => {
+            _ if self.fault == class_name::PAUSE && !self.cut.is_empty() => {
                 format!("{} cut off and at first paused", self.detail)
             }
             _ => self.caption(),
@@ -172,12 +175,12 @@ impl Injection {
         }
 
         let what = match self.fault.as_str() {
-            "power-loss" => "lost power".to_owned(),
+            class_name::POWER_LOSS => "lost power".to_owned(),
             // A kill in a small form is an orderly stop.
-            "kill" if self.form.is_some() => "was told to stop".to_owned(),
-            "kill" => "was killed".to_owned(),
-            "pause" => "was paused".to_owned(),
-            "partition" => "was cut off".to_owned(),
+            class_name::KILL if self.form.is_some() => "was told to stop".to_owned(),
+            class_name::KILL => "was killed".to_owned(),
+            class_name::PAUSE => "was paused".to_owned(),
+            class_name::PARTITION => "was cut off".to_owned(),
             class => format!("got the fault {class}"),
         };
         let others = listed(self.nodes.iter().filter(|node| **node != strike.node));

@@ -38,6 +38,7 @@ pub(super) mod protocol;
 mod replica;
 mod version;
 
+use faults::class_name;
 use faults::disk::Promises;
 use faults::{Budget, Capability, Member, netns};
 use history::NodeId;
@@ -229,8 +230,10 @@ fn profile(program: &Path) -> Profile {
         Capability::Membership,
         Capability::Transfer,
     ];
-    faults.not_survived =
-        vec![("disk-full".to_owned(), "a member of etcd ends by itself when it finds no space")];
+    faults.not_survived = vec![(
+        class_name::DISK_FULL.to_owned(),
+        "a member of etcd ends by itself when it finds no space",
+    )];
     // etcd omits the sync of the parent folder that POSIX requires after creating a data folder.
     faults.disk_promises = Promises::Ext4;
     // This leaves time for a few failed elections, and for members to reconnect. Members retry every 100 ms at

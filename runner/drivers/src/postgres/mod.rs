@@ -38,6 +38,7 @@ mod statements;
 mod tables;
 
 use connection::Login;
+use faults::class_name;
 use faults::disk::Promises;
 use faults::{Budget, Capability, Target};
 use installation::Installation;
@@ -228,8 +229,10 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
     };
 
     let mut faults = FaultProfile::default();
-    faults.not_survived =
-        vec![("disk-full".to_owned(), "PostgreSQL shuts down when its log finds no space")];
+    faults.not_survived = vec![(
+        class_name::DISK_FULL.to_owned(),
+        "PostgreSQL shuts down when its log finds no space",
+    )];
     faults.disk_promises = Promises::Ext4;
     // The failover is the harness's own, so PostgreSQL is not to blame if it is slow.
     faults.recovery.is_claimed = !has_failover;

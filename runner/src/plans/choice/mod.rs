@@ -8,6 +8,7 @@ mod description;
 pub(super) mod settings;
 
 use crate::systems::System;
+use faults::class_name;
 use faults::{Capability, Fault, Intensity, Random, registry};
 use records::plan::{Omission, OmissionCause};
 use records::values::duration;
@@ -41,9 +42,9 @@ pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     };
     match [allows(Capability::Kill), allows(Capability::Pause)] {
         [true, true] => "kill,pause",
-        [true, false] => "kill",
-        [false, true] => "pause",
-        [false, false] => "partition",
+        [true, false] => class_name::KILL,
+        [false, true] => class_name::PAUSE,
+        [false, false] => class_name::PARTITION,
     }
 }
 

@@ -9,6 +9,7 @@
 
 use crate::plans::Plan;
 use crate::systems::System;
+use faults::class_name;
 use faults::{Entry, Random, Round, Schedule, Target, Trigger};
 use serde_json::Value;
 use std::time::Duration;
@@ -55,9 +56,9 @@ impl Plan {
     fn outage(&self) -> Option<Entry> {
         let sync_delay_ms = 200;
         let harshest_first = [
-            ("power-loss", faults::PowerLoss::after_slow_syncs(sync_delay_ms)),
-            ("crash", faults::Crash::together()),
-            ("kill", Value::Null),
+            (class_name::POWER_LOSS, faults::PowerLoss::after_slow_syncs(sync_delay_ms)),
+            (class_name::CRASH, faults::Crash::together()),
+            (class_name::KILL, Value::Null),
         ];
         let (class, how) = harshest_first
             .into_iter()

@@ -9,6 +9,7 @@ use crate::{
     Catalog, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
     NodeCommand, NodeSpec, PROGRAMS, Probe, Profile, Selection, Setting, System,
 };
+use faults::class_name;
 use faults::netns::NamespaceHandle;
 use faults::{Budget, Capability};
 use history::NodeId;
@@ -162,7 +163,7 @@ fn fit_to_containers(
 ) {
     limit_faults(profile, storage, inputs.keys.get("powers").is_some());
     if let Some(why) = why_not_replaceable(project, storage) {
-        profile.faults.impossible.push(("upgrade", why));
+        profile.faults.impossible.push((class_name::UPGRADE, why));
     }
     // A shell that is the first process of a container ignores SIGTERM.
     profile.nodes.is_killed_at_the_end = true;
@@ -318,7 +319,7 @@ fn limit_faults(profile: &mut Profile, storage: &Storage<'_>, lists_capabilities
         );
     }
     faults.rule_out(Capability::Message, described::keys::NO_RELAYS);
-    faults.impossible.push(("starve", "the CPU of a container cannot be rationed"));
+    faults.impossible.push((class_name::STARVE, "the CPU of a container cannot be rationed"));
 }
 
 /// Returns why the container of a node cannot be replaced by one with another image, or `None` if it can.

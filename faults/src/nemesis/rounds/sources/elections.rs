@@ -8,6 +8,7 @@ use super::composer::{Composer, LEAD_IN, at};
 use super::overlaps::{FirstBack, overlap};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
+use crate::class_name;
 use crate::classes::Message;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::message::{MAX_DELAY_MS, MessageRule};
@@ -104,9 +105,9 @@ fn election_under(
     options: Value,
     duration: Duration,
 ) -> Option<Vec<Entry>> {
-    let depose = deposition(composer, &[(1, "pause"), (1, "partition")])?;
+    let depose = deposition(composer, &[(1, class_name::PAUSE), (1, class_name::PARTITION)])?;
     let mut round = composer.round(&depose, &[Target::Leader])?;
-    let pattern = composer.entry(&[(1, "message")], Some(&depose))?;
+    let pattern = composer.entry(&[(1, class_name::MESSAGE)], Some(&depose))?;
     let mut messages = Entry { id: 2, target: Target::All, how: options, duration, ..pattern };
     messages.copy_kind(&depose);
     composer.add(&mut round, messages).then_some(round)

@@ -57,7 +57,7 @@ impl Row {
     /// plain, and on whether it has a single node, with or without power losses.
     pub(super) fn share(&self, playback: Playback, nodes: usize, settings: &Settings) -> u32 {
         let [plain, plain_with_power, cluster, single, single_with_power] = self.shares;
-        let is_single_with_power = nodes == 1 && settings.has(composer::POWER_LOSS);
+        let is_single_with_power = nodes == 1 && settings.has(crate::class_name::POWER_LOSS);
         match (playback.explores, is_single_with_power) {
             (false, false) => plain,
             (false, true) => plain_with_power,

@@ -7,6 +7,7 @@
 use super::composer::{Composer, LEAD_IN};
 use super::promotion;
 use super::source::{Proposal, RoundSource, RunState};
+use crate::class_name;
 use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::network::link::Heal;
@@ -58,7 +59,7 @@ impl RoundSource for Overlaps {
 
 /// Returns the round, or `None` if the system does not claim to survive it or the run is too short.
 pub(super) fn overlap(composer: &mut Composer<'_>, first_back: FirstBack) -> Option<Vec<Entry>> {
-    let mut cut = composer.entry(&[(1, "partition")], None)?;
+    let mut cut = composer.entry(&[(1, class_name::PARTITION)], None)?;
     // Otherwise the nodes would wait for TCP to retransmit.
     cut.heal = Some(Heal::Cut);
     composer.add_load(&mut cut, LoadMix::Growth);

@@ -1,6 +1,7 @@
 //! Makes a node the leader, so that clients see what a catch-up or a crash has left in its files.
 
 use super::composer::{BRIEF, Composer, LEAD_IN, at};
+use crate::class_name;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::network::link::Heal;
 use crate::target::Target;
@@ -8,7 +9,8 @@ use history::NodeId;
 use std::time::Duration;
 
 /// The classes that keep a node from the others, with their weights.
-pub(super) const CLASSES: [(u64, &str); 3] = [(50, "partition"), (25, "kill"), (25, "pause")];
+pub(super) const CLASSES: [(u64, &str); 3] =
+    [(50, class_name::PARTITION), (25, class_name::KILL), (25, class_name::PAUSE)];
 
 /// Returns a round after which `node` is likely to lead. In most systems, clients see only the state of the leader.
 ///
@@ -17,7 +19,7 @@ pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<E
     let mut scopes = composer.patterns.iter().map(|pattern| (pattern, composer.scope_of(pattern)));
     let (pattern, scope) = scopes.find(|(_, scope)| scope.nodes.contains(&node))?;
     let leader = scope.leader().filter(|leader| *leader != node)?;
-    if let Some(transfer) = composer.entry(&[(1, "transfer")], Some(pattern)) {
+    if let Some(transfer) = composer.entry(&[(1, class_name::TRANSFER)], Some(pattern)) {
         return composer.round(&Entry { duration: LEAD_IN * 3, ..transfer }, &[Target::Node(node)]);
     }
     let mut depose = composer.entry(&CLASSES, Some(pattern))?;
@@ -28,7 +30,9 @@ pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<E
     let rivals = scope.nodes.iter().filter(|other| ![node, leader].contains(*other));
     // The entry that deposes the leader has the id 1.
     for (id, rival) in (2..).zip(rivals.take(composer.settings_of(pattern).budget.down)) {
-        let Some(mut cut) = composer.entry(&[(1, "partition")], Some(pattern)) else { break };
+        let Some(mut cut) = composer.entry(&[(1, class_name::PARTITION)], Some(pattern)) else {
+            break;
+        };
         cut.trigger = at(Duration::ZERO);
         cut.duration = LEAD_IN + BRIEF;
         let target = Target::Node(*rival);

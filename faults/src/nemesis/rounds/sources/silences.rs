@@ -3,12 +3,13 @@
 //! A lease lasts longer than an election. The other sources are dense, so their faults seldom outlast a lease.
 
 use super::source::{Proposal, RoundSource, RunState};
+use crate::class_name;
 use crate::entry::whole_milliseconds;
 use crate::moments::MomentLog;
 use crate::target::Target;
 
 /// The classes that a process survives with its old beliefs. They stop all its threads, some threads, or none.
-const CLASSES: [&str; 3] = ["pause", "disk-hang", "partition"];
+const CLASSES: [&str; 3] = [class_name::PAUSE, class_name::DISK_HANG, class_name::PARTITION];
 /// The longest silence, in failover times. The shortest is half as long.
 const FAILOVERS: u32 = 8;
 /// No silence takes more than one of so many parts of the run.

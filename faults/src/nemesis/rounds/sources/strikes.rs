@@ -4,10 +4,11 @@
 //! does not come, but the rare ones have the first half of the wait to themselves. Moments of elections and repairs never
 //! come in a healthy cluster, so themes strike those.
 
-use super::composer::{Composer, POWER_LOSS};
+use super::composer::Composer;
 use super::outcome::RoundOutcome;
 use super::promotion::promote;
 use super::source::{Proposal, RoundSource, RunState};
+use crate::class_name;
 use crate::classes::{PowerLoss, registry};
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
@@ -18,11 +19,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The classes that strike, with their weights.
-pub(in crate::nemesis) const CLASSES: [(u64, &str); 4] =
-    [(70, POWER_LOSS), (20, "kill"), (6, "partition"), (4, "pause")];
+pub(in crate::nemesis) const CLASSES: [(u64, &str); 4] = [
+    (70, class_name::POWER_LOSS),
+    (20, class_name::KILL),
+    (6, class_name::PARTITION),
+    (4, class_name::PAUSE),
+];
 /// Their weights in a cluster that is explored. Other rounds pause and cut off its nodes, and a kill heals sooner.
-const IN_CLUSTER: [(u64, &str); 4] =
-    [(40, POWER_LOSS), (55, "kill"), (3, "partition"), (2, "pause")];
+const IN_CLUSTER: [(u64, &str); 4] = [
+    (40, class_name::POWER_LOSS),
+    (55, class_name::KILL),
+    (3, class_name::PARTITION),
+    (2, class_name::PAUSE),
+];
 /// The most moments that one strike waits for.
 const WANTED_LIMIT: usize = 100;
 /// The most moments that a strike waits for in a restart, where they all count at once.
@@ -65,7 +74,7 @@ impl Strikes {
         let random = &mut composer.random;
 
         let is_single_node = settings.nodes == 1;
-        let loses_power = strike.fault == POWER_LOSS;
+        let loses_power = strike.fault == class_name::POWER_LOSS;
         let in_restart = crashes && random.chance(if is_single_node { 30 } else { 15 });
         // There are far more kinds of lines than of disk operations, and few of them matter.
         let is_on_disk = random.chance(if loses_power { 90 } else { 75 });

@@ -4,8 +4,9 @@
 //! writes, and returns just as all other nodes crash. Only enough of these restart to complete a majority. The writes
 //! survive only if these *witnesses* have stored them, and do not yield to the outdated nodes.
 
-use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
+use super::composer::{BRIEF, Composer, LEAD_IN, at};
 use super::source::{Proposal, RoundSource, RunState};
+use crate::class_name;
 use crate::classes::PowerLoss;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::moments::MomentLog;
@@ -35,7 +36,7 @@ impl RoundSource for Swaps {
 /// Returns the round of a swap, or `None` if the system does not claim to survive it or the run is too short.
 /// `restart_time` is how long a node needs to restart.
 fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry>> {
-    let kill = composer.entry(&[(1, "kill")], None)?;
+    let kill = composer.entry(&[(1, class_name::KILL)], None)?;
     let scope = composer.scope_of(&kill);
     let settings = composer.settings_of(&kill);
     let mut nodes = scope.nodes.clone();
@@ -59,9 +60,12 @@ fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry
     let lag = if restarted.is_empty() && leader.is_some() { SERVICE } else { turn };
 
     // Two power losses cannot overlap.
-    let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
+    let classes = [
+        (30, class_name::KILL),
+        (if witnesses.len() == 1 { 70 } else { 0 }, class_name::POWER_LOSS),
+    ];
     let mut witness_crash = composer.entry(&classes, Some(&kill))?;
-    if witness_crash.fault == POWER_LOSS {
+    if witness_crash.fault == class_name::POWER_LOSS {
         PowerLoss::set_sync_delay(&mut witness_crash.how, SLOW_SYNC);
     }
 

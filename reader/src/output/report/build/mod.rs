@@ -150,7 +150,7 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     }
 
     let harness = &verdict.harness;
-    let starved = if harness.starved { "; the machine was starved" } else { "" };
+    let starved = if harness.starved { "; the machine was overloaded" } else { "" };
     let stalls = format!(
         "p99 {:.1} ms, worst {:.1} ms{starved}",
         harness.stall_p99_ms, harness.stall_max_ms

@@ -8,6 +8,7 @@ use crate::verdicts::causes::advice::cannot_matter;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
+use faults::class_name;
 use records::plan::{Omission, OmissionCause, PlanRecord};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,7 +35,8 @@ impl ClassTests {
     pub(super) fn new(plan: &PlanRecord, conditions: &Conditions<'_>, has_failover: bool) -> Self {
         let (tested, mut untested): (Vec<_>, Vec<_>) =
             plan.faults.iter().cloned().partition(|class| {
-                is_tested(class, plan, conditions) && (has_failover || class != "partition")
+                is_tested(class, plan, conditions)
+                    && (has_failover || class != class_name::PARTITION)
             });
         let mut missing = conditions.facts.requested.to_vec();
         missing.retain(|class| !tested.contains(class));

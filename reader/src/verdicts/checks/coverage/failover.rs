@@ -8,6 +8,7 @@ use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
+use faults::class_name;
 use records::event::Phase;
 use records::plan::PlanRecord;
 use records::recovery::time_between;
@@ -197,7 +198,7 @@ fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
 }
 
 fn is_partition(class: &str) -> bool {
-    class == "partition"
+    class == class_name::PARTITION
 }
 
 fn partitions<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a Injection> + use<'a> {

@@ -32,6 +32,7 @@ use crate::verdicts::causes::advice;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection, completed, ok_operations};
 use crate::verdicts::{Check, CheckName, Coverage, FaultCoverage, Mark, Overlap, Reason, Verdict};
+use faults::class_name;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
@@ -323,8 +324,14 @@ fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
     let mut texts = Vec::new();
     for (class, counts) in coverage.faults.iter().filter(|(_, counts)| counts.effective > 0) {
         // Other names are no nouns, or would mislead, as in `3 messages`.
-        let is_noun =
-            ["crash", "kill", "partition", "pause", "power-loss"].contains(&class.as_str());
+        let is_noun = [
+            class_name::CRASH,
+            class_name::KILL,
+            class_name::PARTITION,
+            class_name::PAUSE,
+            class_name::POWER_LOSS,
+        ]
+        .contains(&class.as_str());
         let count = counts.effective;
         let text = if is_noun { counted(count, class) } else { format!("{count} × {class}") };
         texts.push(text + &describe_forms(facts, class));

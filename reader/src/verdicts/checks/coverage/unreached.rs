@@ -5,6 +5,7 @@
 
 use crate::verdicts::fact::{FactKey, Remark};
 use crate::verdicts::{Check, CheckName, Coverage, Mark, Verdict, VerdictDocument};
+use faults::class_name;
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round};
 use records::plan::PlanRecord;
 
@@ -89,7 +90,7 @@ fn had_effect(coverage: &Coverage, class: &str) -> bool {
 fn lacks_catch_up(plan: &PlanRecord, coverage: &Coverage) -> bool {
     // A smaller cluster makes no progress while a node is absent.
     plan.nodes > 2
-        && (had_effect(coverage, "partition") || had_effect(coverage, "kill"))
+        && (had_effect(coverage, class_name::PARTITION) || had_effect(coverage, class_name::KILL))
         && coverage.snapshots_installed == Some(0)
         && plan.snapshot_every.is_some_and(|entries| entries > 1)
 }

@@ -3,6 +3,7 @@
 use super::replay;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Course, Facts, Injection, completed};
+use faults::class_name;
 use faults::{Link, Receipt};
 use history::{Kind, Nanos, NodeId, Operation};
 use records::plan::PlanRecord;
@@ -245,8 +246,10 @@ fn lost_nodes(fault: &Injection, nodes: u16) -> Option<Vec<NodeId>> {
         return None;
     }
     let away = match fault.fault.as_str() {
-        "kill" | "crash" | "power-loss" | "pause" => fault.nodes.clone(),
-        "partition" => {
+        class_name::KILL | class_name::CRASH | class_name::POWER_LOSS | class_name::PAUSE => {
+            fault.nodes.clone()
+        }
+        class_name::PARTITION => {
             let side = fault.targets();
             let others = (1..=nodes).map(NodeId).filter(|node| !side.contains(node));
             let mut between_sides = BTreeSet::new();

@@ -13,6 +13,7 @@ use crate::verdicts::fact;
 use crate::verdicts::failures::{DistinctFailure, FailureKind, UNTESTED_KINDS, failures_of};
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
 use faults::Round;
+use faults::class_name;
 use history::{Kind, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
@@ -152,7 +153,9 @@ impl<'a> Review<'a> {
 
     /// Returns whether the harness chose faults that can take a leader away.
     fn must_test_failover(&self) -> bool {
-        let can_depose = |class: &String| ["partition", "kill", "pause"].contains(&class.as_str());
+        let can_depose = |class: &String| {
+            [class_name::PARTITION, class_name::KILL, class_name::PAUSE].contains(&class.as_str())
+        };
         is_drawn(self.plan) && self.plan.faults.iter().any(can_depose)
     }
 

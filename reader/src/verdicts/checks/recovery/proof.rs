@@ -101,7 +101,7 @@ fn may_be_unlisted_redirect(facts: &Facts<'_>, delay: &Delay) -> bool {
 /// Says why a delay on a starved machine proves nothing, as the end of a sentence.
 pub(super) fn doubt_of_load(refusals: Option<Refusals>) -> &'static str {
     match refusals {
-        None => "; but a machine of the run was starved",
+        None => "; but a machine of the run was overloaded",
         Some(_) => {
             "; the nodes answered, but only with refusals; repeat the run on an idle machine to prove that they are stuck"
         }

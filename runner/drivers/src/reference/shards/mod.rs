@@ -9,6 +9,7 @@ use super::Reference;
 use super::client::ReferenceClient;
 use cluster::bug::LayerBug;
 use faults::Budget;
+use faults::class_name;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -63,7 +64,7 @@ fn profile() -> Profile {
     profile.nodes.fastest_timing = Some(Timing { heartbeat, election });
     profile.clients.has_leases = false;
     profile.faults.second_log = Some("shards-");
-    profile.faults.impossible.push(("restore", "a cluster with shards refuses backups"));
+    profile.faults.impossible.push((class_name::RESTORE, "a cluster with shards refuses backups"));
     profile.shards = Some(ShardCalls {
         reader: calls::reader,
         hand_over: calls::hand_over_in_run,

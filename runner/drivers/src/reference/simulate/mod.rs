@@ -12,6 +12,7 @@ use cluster::shard::{SHARDS_MAX, simulator as shard_simulator};
 use cluster::simulator::{
     self, Action, Call, ClientEvent, Facts, Outcome, Plan, SECOND, Step, Time,
 };
+use faults::class_name;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use promises::BrokenPromise;
 use records::values::exit::Failure;
@@ -294,9 +295,9 @@ fn episode_with_shards(plan: &shard_simulator::Plan) -> Result<Episode, Failure>
 
     let count = |event| outcome.counts.get(event).copied().unwrap_or(0);
     let faults = vec![
-        ("crash", count("crashes")),
-        ("pause", count("pauses")),
-        ("partition", count("cuts")),
+        (class_name::CRASH, count("crashes")),
+        (class_name::PAUSE, count("pauses")),
+        (class_name::PARTITION, count("cuts")),
         ("delay", count("delays")),
         ("lost-message", count("lost frames")),
     ];
@@ -322,12 +323,15 @@ fn fault_counts(Outcome { facts, actions, simulated, .. }: &Outcome) -> Vec<(&'s
             as u64
     };
     vec![
-        ("crash", facts.crashes),
-        ("pause", facts.pauses),
-        ("partition", facts.cuts),
-        ("disk-error", facts.failed_syncs),
-        ("disk-slow", count(|action| matches!(action, Action::Slow { .. } | Action::Stall { .. }))),
-        ("clock", count(|action| matches!(action, Action::SetWall { .. }))),
+        (class_name::CRASH, facts.crashes),
+        (class_name::PAUSE, facts.pauses),
+        (class_name::PARTITION, facts.cuts),
+        (class_name::DISK_ERROR, facts.failed_syncs),
+        (
+            class_name::DISK_SLOW,
+            count(|action| matches!(action, Action::Slow { .. } | Action::Stall { .. })),
+        ),
+        (class_name::CLOCK, count(|action| matches!(action, Action::SetWall { .. }))),
         ("lost-message", facts.messages_lost),
     ]
 }

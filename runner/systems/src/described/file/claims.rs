@@ -5,6 +5,7 @@ use super::client::ClientKey;
 use super::clocks::ClockClaim;
 use super::entry::{Entry, Parsed};
 use crate::Profile;
+use faults::class_name;
 use faults::disk::Promises;
 use faults::{Budget, Capability};
 
@@ -16,7 +17,7 @@ const CAPABILITIES: [(&str, Capability); 4] = [
     ("disk", Capability::Disk),
 ];
 /// The disk faults that `durable` does not cover. Many correct servers abort under them.
-const BEYOND_DURABLE: [&str; 2] = ["disk-error", "disk-full"];
+const BEYOND_DURABLE: [&str; 2] = [class_name::DISK_ERROR, class_name::DISK_FULL];
 
 /// What the file claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

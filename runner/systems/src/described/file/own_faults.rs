@@ -5,6 +5,7 @@ use super::super::template::Scope;
 use super::entry::{CommandText, Context, Entry, Parsed, limit};
 use super::kinds::KindKeys;
 use faults::CommandStep::{self, Add, CaughtUp, Evidence, Heal, Inject, Join, Remove};
+use faults::class_name;
 use faults::{OwnClass, Target};
 use records::values::duration;
 use serde::Deserialize;
@@ -156,8 +157,8 @@ fn check_keys(name: &str, given: &[&str]) -> Result<(), String> {
     let is_built_in = faults::registry::all().iter().any(|class| class.name() == name);
     let (required, optional): (&[&str], &[&str]) = match name {
         OwnClass::WIPE => (&["caught_up"], &["target", "lasts"]),
-        "membership" => (&["remove", "caught_up"], &["add", "join"]),
-        "transfer" | "snapshot" => (&["inject", "evidence"], &["heal"]),
+        class_name::MEMBERSHIP => (&["remove", "caught_up"], &["add", "join"]),
+        class_name::TRANSFER | class_name::SNAPSHOT => (&["inject", "evidence"], &["heal"]),
         _ if is_built_in || RESERVED.contains(&name) => {
             return Err("the harness uses this name itself; choose another".to_owned());
         }

@@ -5,12 +5,13 @@
 //! not claim to survive the result.
 
 use super::choice::{Theme, is_crash};
-use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
+use super::composer::{BRIEF, Composer, LEAD_IN, at};
 use super::convalescence::loses_files;
 use super::experience::Experience;
 use super::is_maintenance;
 use super::pairs::{Place, Timing, count_new, is_new};
 use super::source::RunState;
+use crate::class_name;
 use crate::classes::{OwnClass, PowerLoss, SmallForm, registry};
 use crate::entry::{Entry, whole_milliseconds};
 use crate::fault::{Capability, Fault, Load};
@@ -304,7 +305,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             entry.same_as.take_if(|id| *id == strike.id);
         }
 
-        if strike.fault == POWER_LOSS {
+        if strike.fault == class_name::POWER_LOSS {
             // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
             if PowerLoss::has_slow_syncs(&strike.how) && self.composer.random.chance(25) {
                 return;

@@ -9,6 +9,7 @@ use super::experience::Experience;
 use super::is_maintenance;
 use super::pairs::count_new;
 use super::source::RunState;
+use crate::class_name;
 use crate::classes::registry;
 use crate::entry::{Entry, LoadChange};
 use crate::fault::Fault;
@@ -23,12 +24,12 @@ const CANDIDATES: usize = 30;
 const SIZE_DRAWS: usize = 5;
 /// The classes that may last through a theme, with their weights. A cluster goes on serving under each.
 const LASTING: [(u64, &str); 6] = [
-    (3, "slow"),
-    (3, "message"),
-    (2, "disk-slow"),
-    (1, "packet-loss"),
-    (1, "packet-reorder"),
-    (1, "starve"),
+    (3, class_name::SLOW),
+    (3, class_name::MESSAGE),
+    (2, class_name::DISK_SLOW),
+    (1, class_name::PACKET_LOSS),
+    (1, class_name::PACKET_REORDER),
+    (1, class_name::STARVE),
 ];
 
 pub(super) struct Theme {
@@ -54,7 +55,7 @@ impl Theme {
 
 /// Returns whether the class ends a process at one instant, so that it can wait for a moment.
 pub(super) fn is_crash(fault: &dyn Fault) -> bool {
-    ["kill", "power-loss"].contains(&fault.name())
+    [class_name::KILL, class_name::POWER_LOSS].contains(&fault.name())
 }
 
 /// Draws the next theme.

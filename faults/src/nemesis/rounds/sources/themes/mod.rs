@@ -15,6 +15,7 @@ use super::maintenance::is_maintenance;
 use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
 use super::{composer, convalescence, source};
+use crate::class_name;
 use crate::classes::registry;
 use crate::moments::MomentLog;
 use crate::schedule::Schedule;
@@ -47,7 +48,7 @@ impl RoundSource for Themes {
             && !has_had_stop
             && log.replayed.is_empty()
             && run.elapsed > composer.settings.work / 2
-            && composer.settings.has("kill")
+            && composer.settings.has(class_name::KILL)
             && composer.environment.can_shut_down()
     }
 
@@ -104,7 +105,7 @@ impl RoundSource for Themes {
 
 /// Proposes to stop any one node as an operator would, and to restart it.
 fn orderly_stop(run: &mut RunState<'_>) -> Option<Proposal> {
-    let mut stop = run.composer.entry(&[(1, "kill")], None)?;
+    let mut stop = run.composer.entry(&[(1, class_name::KILL)], None)?;
     stop.how["orderly"] = true.into();
     let entries = run.composer.round(&stop, &[Target::One])?;
     let fits = entries.iter().all(|entry| entry.latest_end() <= run.left);
