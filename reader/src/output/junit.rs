@@ -32,6 +32,7 @@ pub fn suite(kind: &str, name: &str, cases: &[TestCase]) -> String {
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
     let tests = cases.len();
     let skipped = cases.iter().filter(|case| case.is_known).count();
+    // An accepted failure keeps its invalid verdict, but counts only as skipped.
     let failures = count(Verdict::Invalid) - skipped;
     let errors = count(Verdict::Error) + count(Verdict::Unknown);
     let kind = escape(kind);

@@ -139,9 +139,11 @@ pub fn merge_shared(path: &Path, of_shard: &Path) -> Result<(), ResultsError> {
         return Ok(());
     }
     update(path, |shared| {
+        // `touch` moves a system to the front, so the reverse order keeps the shard's order.
         for system in other.recent.iter().rev() {
             let (catalog, memory) = shared.touch(system);
             if let Some(counts) = other.systems.get(system) {
+                // Adding only what the shard has beyond the catalog leaves the larger count.
                 catalog.add_difference(&catalog.clone(), counts);
             }
             if let Some(played) = other.memories.get(system) {

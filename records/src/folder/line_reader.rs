@@ -92,6 +92,7 @@ impl<R: BufRead> LineReader<R> {
             if line.has_newline {
                 return Ok(Some(&self.line));
             }
+            // A zero at the end of the buffer may be the start of a hole in a sparse file.
             if ends_in_zero {
                 line.length += (self.skip_hole)(&mut self.input);
             }
@@ -189,7 +190,9 @@ mod tests {
 
         let shapes = shapes(LineReader::open(file.path()).unwrap());
         let places = Vec::from_iter(shapes.iter().map(|(offset, length, ..)| (*offset, *length)));
+        // The file is a hole, `\nab\n`, and a second hole that is shorter by these four bytes.
         assert_eq!(places, [(0, HOLE), (HOLE + 1, 2), (HOLE + 4, HOLE - 4)]);
+        // The bound is generous: only the zeros that were read before a hole was skipped are kept.
         assert!(shapes.iter().all(|(_, _, kept, _)| *kept < 4 << 20), "{shapes:?}");
     }
 }

@@ -138,6 +138,7 @@ impl Health {
                     Some(_) => {}
                 }
             }
+            // A kind that had no leader in the baseline need not have one now.
             let allowed_leaders = if *usual_leaders == 0 { 0..=1 } else { 1..=*usual_leaders };
             if !allowed_leaders.contains(&leaders) {
                 return false;

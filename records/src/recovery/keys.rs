@@ -82,6 +82,7 @@ impl KeyDuties {
             if self.streaks.len().is_multiple_of(PRUNE_EVERY) {
                 self.streaks.retain(|_, (streak, _)| !has_lapsed(streak));
             }
+            // A relapse is a streak that no fault precedes, or whose keys were already served in this period.
             let is_relapse = period.after.is_none() || self.is_served(&subject, period.from);
             self.streaks.insert(subject.clone(), (Streak::new(attempt.invoked), is_relapse));
         }

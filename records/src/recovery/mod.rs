@@ -286,6 +286,7 @@ impl Recovery {
             }
             Input::ChangeGivenUp(node) => {
                 let wait = Wait { from: self.period.from, to: time, has_ended: false };
+                // The change is itself an active fault. Any further fault may have held it up.
                 let is_only_fault = self.active.len() == 1;
                 if is_only_fault && wait.length() >= self.claim.limit {
                     self.given_up.push(Delay { duty: Duty::Replace(node), wait, attempts: None });
@@ -343,6 +344,7 @@ impl Recovery {
         if is_undisturbed {
             self.service.add(attempt, self.is_working, &self.claim);
         }
+        // While a node is down, failures do not count towards a relapse.
         if !self.down.is_empty() {
             self.service.relapses.forget_open();
         }

@@ -46,6 +46,7 @@ impl Relapses {
         limit: Duration,
     ) {
         let Some(last_success) = self.last_successes.get(&service) else { return };
+        // The service still worked at its last success, so an attempt that began earlier counts only from then.
         let attempt = &Attempt { invoked: attempt.invoked.max(*last_success), ..*attempt };
 
         if self.open.get(&service).is_some_and(|streak| streak.has_lapsed(attempt.invoked, limit)) {

@@ -54,6 +54,7 @@ impl ServiceDuties {
         for node in attempt.node.into_iter().chain(redirecting_node) {
             let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
             let redirects = is_redirect || has_failed_elsewhere;
+            // If the system may redirect, a node does its part by sending the client on, whatever happens there.
             let serves = attempt.is_ok() || (claim.may_redirect && redirects);
             let service = Service::Through(node, access);
 

@@ -170,6 +170,7 @@ impl Terminal {
             status::line(event, at)?
         } else if self.is_for_series {
             let line = status::of_series(event, at)?;
+            // The series decides later, by `release_warnings`, whether its warnings are printed.
             if let Event::Warning(_) = event {
                 state.held_warnings.push(line);
                 return None;

@@ -99,6 +99,7 @@ fn calm_periods<'a>(facts: &Facts<'a>) -> Vec<CalmPeriod<'a>> {
         Vec::from_iter(faults.chain(facts.phase(Phase::Stop).map(|stop| (stop, never))));
     disturbances.sort_unstable();
     let mut periods = Vec::new();
+    // Faults may overlap, so `last_heal` is the latest end of all faults so far.
     let mut last_heal = None;
     for (began, end) in disturbances {
         if let Some(healed) = last_heal {
@@ -164,6 +165,7 @@ fn lasting_error(
     periods: &[CalmPeriod<'_>],
 ) -> Option<(Nanos, String)> {
     let Occurrences { first_message, times } = occurrences;
+    // An error that the clients kept getting too may only be the node's record of their requests.
     let period = periods.iter().find(|period| {
         period.is_filled_by(times.iter().copied()) && !period.has_client_errors(node)
     })?;

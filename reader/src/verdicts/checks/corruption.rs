@@ -80,6 +80,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let mut listed = BTreeSet::new();
     for report in reports(evidence) {
         let excuse = excuse(&report, evidence);
+        // Each signature is listed at most twice: once with an excuse, and once without.
         if !listed.insert((report.signature.clone(), excuse.is_some())) {
             continue;
         }

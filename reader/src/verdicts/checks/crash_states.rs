@@ -97,6 +97,7 @@ impl<'a> TrialTally<'a> {
                 StateRecord::GivenUp { why } => {
                     trials.given_up.get_or_insert(why.as_str());
                 }
+                // A server need not survive a crash in its first start, so such a state gives at most a warning.
                 StateRecord::Trial { state, result } if state.is_first_start => {
                     if let TrialResult::Unknown(what) = result {
                         trials.first_start.get_or_insert_with(|| first_start_warning(state, what));
@@ -394,6 +395,10 @@ mod tests {
             let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
             can_fail_from_missing_file(&last_check(vec![TrialResult::Invalid(failure)], true))
         });
-        assert_eq!(excused, [true, false]);
+        assert_eq!(
+            excused,
+            [true, false],
+            "a missing file excuses the exit, but not the wrong answer"
+        );
     }
 }

@@ -138,11 +138,13 @@ impl Exits {
             let at = observation.time.as_seconds();
             let exit = format!("{node} ended by itself at {at:.1} s ({status})");
             match cause {
+                // `NotReady` and `Unexplained` are crashes, which were added above.
                 ExitCause::Stop | ExitCause::NotReady | ExitCause::Unexplained => {}
                 ExitCause::Fault => exits.by_fault += 1,
                 ExitCause::Permitted if *asks_restart => {
                     exits.restarts += 1;
                     let Some(error) = uncaught_error(log) else { continue };
+                    // The exit is in doubt only if it looks like an uncaught exception that no fault explains.
                     if exit_kind(status, log) != Some(ExitKind::Exception)
                         || is_related(facts, *node, observation.time, &error)
                         || is_of_absent_peer(facts, observation.time, &error)
@@ -169,6 +171,7 @@ impl Exits {
 
     fn add_crash(&mut self, crash: Crash<'_>, facts: &Facts<'_>) {
         let text = describe(crash, reason(crash));
+        // A busy machine can explain a node that did not come up in time, but no other crash.
         let is_late = matches!(crash.kind, CrashKind::NotReady | CrashKind::Loop(_));
         if is_late && is_excused(facts, crash.time) {
             self.doubtful.push(format!("{text}; but a machine of the run was overloaded"));

@@ -36,6 +36,7 @@ pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) 
         untested.extend(power::shortfall(facts));
     }
 
+    // The workload's check has not run yet, so it has refuted nothing.
     let is_refuted = false;
     let conditions =
         coverage::Conditions::new(facts, receipts, Some(plan), evidence.properties(), is_refuted);

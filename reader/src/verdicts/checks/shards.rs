@@ -150,6 +150,7 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
 
     let groups = groups(records);
     let handovers = groups.values().filter(|group| group.handover.is_some()).count() as u64;
+    // The first leader of a group does not count as an election.
     let later_terms = groups.values().map(|group| group.leaders.len().saturating_sub(1) as u64);
     let elections = later_terms.sum();
     let agreements = comparison.agreements;

@@ -294,6 +294,7 @@ fn what_nobody_asked_for_is_not_late() {
     let check = judge(&seldom);
     assert_eq!((check.verdict, check.facts["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
 
+    // Leave out the last operation, which is the write through n2.
     let check = judge(&SERVED[..5]);
     assert_eq!(check.verdict, Verdict::Unknown);
     assert_eq!(check.message, "no write through n2 was tried after the last heal");
@@ -439,7 +440,10 @@ fn changes_of_leader_are_counted_once() {
         coverage.leader_changes, 2,
         "the leader changes at 6 s and at 12 s; an old term and a second term of n2 do not count"
     );
-    assert_eq!(coverage.reads_across_leader_change, 3);
+    assert_eq!(
+        coverage.reads_across_leader_change, 3,
+        "the first read overlaps the change at 6 s, and the other two overlap that at 12 s"
+    );
 }
 
 #[test]

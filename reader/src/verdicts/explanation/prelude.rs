@@ -219,6 +219,7 @@ fn unsynced_data(
     let name = |files: &[String]| {
         let named = listed(files.iter().take(NAMED_FILES).map(|file| label(file, 60)));
         match files.len().saturating_sub(NAMED_FILES) {
+            // The receipt's list is full, so it may have left out further files.
             more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
             more => and_more(&named, more),
         }

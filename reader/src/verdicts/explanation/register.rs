@@ -97,6 +97,7 @@ fn stale(
     recording: &Recording<'_>,
 ) -> Diagnosis {
     let LastState { source, replacement, change, read } = *last_state;
+    // A read that shows another value than the last change wrote has confirmed a still newer state.
     let newer_read = read.filter(|read| observed(read) != written(change));
     let is_needed = |other: &Operation| {
         let explains_read = newer_read.is_some_and(|read| written(other) == observed(read));

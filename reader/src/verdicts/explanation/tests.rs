@@ -444,6 +444,7 @@ fn of_many_faults_three_are_named_and_the_rest_summed_up() {
         origin["others"], "kill ×17, power-loss ×1, wipe ×1.",
         "of 22 faults, the three that are named are left out"
     );
+    // The failure is at 25 ms. Both the last restart of n1 and the wipe of n3 are at 3 ms.
     assert_eq!(origin["restarts"], "n1 ×1, last 22.0 ms before.");
     let lost = "n3 ×1, last 22.0 ms before (the fault wipe).";
     assert_eq!(origin["lost"], lost, "n1 lost its unsynced data before the write was made");

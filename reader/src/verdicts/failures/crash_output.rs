@@ -36,6 +36,7 @@ impl CrashOutput {
         telling: &BTreeSet<usize>,
         signal: Option<i32>,
     ) -> Self {
+        // `earlier` gets the last of the other lines, one for each shape.
         let mut shapes = BTreeSet::new();
         let others = (0..lines.len()).rev().filter(|index| !own.contains(index));
         let different = others.filter(|index| shapes.insert(&lines[*index].shape));
@@ -55,6 +56,7 @@ impl CrashOutput {
             own.push(name);
         }
 
+        // With `(?s)`, the `.*` between two parts also matches line breaks.
         let flag = if parts.len() > 1 { "(?s)" } else { "" };
         Self { earlier, own, signal, pattern: format!("{flag}{}", parts.join(".*")) }
     }

@@ -82,6 +82,7 @@ impl<'a> OutputLine<'a> {
     }
 
     fn read(text: &'a str) -> Self {
+        // Matches a time near the start of a line: hours, minutes and seconds, or Unix seconds or milliseconds.
         static TIME: LazyLock<Regex> = LazyLock::new(|| {
             Regex::new(
                 r"^.{0,40}?([0-9]:[0-9]{2}:[0-9]{2}|(?-u:\b)[12][0-9]{9}([0-9]{3})?(?-u:\b))",

@@ -94,6 +94,7 @@ fn detect(path: &Path, input: &mut Input<'_>) -> Result<Format, Failure> {
         let read = input.rest.by_ref().take(missing).read_to_end(&mut input.beginning);
         read.map_err(|e| unreadable(path, &e))?;
         let available = wanted.min(input.beginning.len());
+        // Nothing more was read, so another attempt would see the same bytes.
         if available == length {
             return Err(unknown_format(path, &input.beginning[..length]));
         }

@@ -172,6 +172,7 @@ fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u6
     }
     for check in &verdict.checks {
         let count = |key| check.get::<u64>(key).unwrap_or(0);
+        // An invalid check `states` has had at least one trial that failed.
         let failed = u64::from(check.verdict == Verdict::Invalid);
         counted.push(match check.known_name() {
             Some(CheckName::States) => {

@@ -83,6 +83,7 @@ impl LiveOnset {
     ) -> Option<Self> {
         let CheckInput { mut receipts, observations, history, .. } = recorded;
         let heal = Observed::Phase { phase: Phase::Heal };
+        // A failure has an onset only if it showed before the run began to heal.
         observations.iter().find(|seen| seen.what == heal && seen.time >= sign)?;
         receipts.retain(|receipt| receipt.injected <= sign && is_carried_out(receipt));
         let mut faults = BTreeMap::new();

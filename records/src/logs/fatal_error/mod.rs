@@ -261,6 +261,7 @@ fn describe(report: &Report<'_>) -> String {
         !frame.place.is_empty() && !is_of_runtime
     });
     if let Some(Frame { place, origin, .. }) = placed.next() {
+        // Also name the first caller that is closer to the program's own code, unless it is a library too.
         text += &match placed.find(|frame| frame.origin < Origin::Library.min(*origin)) {
             Some(caller) => format!(" ({place}, called by {})", caller.place),
             None => format!(" ({place})"),

@@ -220,11 +220,13 @@ impl Group {
         let index = node.index;
         let target = self.owed_index();
         let has_index = !node.is_silent && node.has_index;
+        // The index of a witness never moves, and a retired leader follows no other node.
         let must_follow = node.has_moved && !node.is_retired;
         if must_follow && has_index && index < target {
             if !node.is_moving {
                 deficits.push(Deficit::Stalled { index, target });
             }
+            // While clients write, a node that moves may rightly stay behind.
             if have_writes_ended {
                 deficits.push(Deficit::Slow { index, target });
             }

@@ -10,6 +10,7 @@ const BUCKETS_LIMIT: u64 = 300;
 /// Counts outcomes and computes latency quantiles for each bucket, by completion time. Operations
 /// that never completed are left out.
 pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
+    // Adding 1 keeps the width above zero, and the number of buckets within the limit.
     let bucket_width = end / BUCKETS_LIMIT + 1;
     let buckets = usize::try_from(end / bucket_width + 1).unwrap_or(usize::MAX);
     let mut ok = vec![0; buckets];

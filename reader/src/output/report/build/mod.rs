@@ -33,6 +33,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let nemesis = history.map_or(&[][..], |history| &history.nemesis);
     let all = history.map_or(&[][..], |history| &history.operations);
 
+    // `missing` stands in for the verdict of a run that has written none.
     let missing = VerdictDocument::provisional(&inputs.run);
     let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
     let headline = explanation::headline(verdict);

@@ -91,6 +91,7 @@ fn lanes_of_clients<'a>(
     all: impl Iterator<Item = &'a Operation>,
     clock: Clock,
 ) -> (Vec<Lane>, BTreeMap<u64, usize>) {
+    // `own` holds the lanes that belong to one client each.
     let mut own =
         Vec::from_iter(clients.iter().map(|processes| Lane { processes: processes.clone() }));
     own.sort_by_key(|lane| lane.processes.first().copied());

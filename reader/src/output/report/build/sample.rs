@@ -76,6 +76,7 @@ fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
 /// The keys of `chosen` are the positions to leave out. Beyond [`GROUPS_LIMIT`] groups, new errors are grouped by outcome
 /// alone.
 fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>> {
+    // The keys are sorted like the positions, so one pass over both finds the chosen ones.
     let mut taken = chosen.keys().copied().peekable();
     let mut ok = Vec::new();
     let mut others: BTreeMap<(bool, Option<&str>), Vec<usize>> = BTreeMap::new();

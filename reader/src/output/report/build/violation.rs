@@ -123,6 +123,7 @@ fn proof_operation(
             OutcomeKind::Info => "info",
         },
         start,
+        // An operation of unknown outcome may take effect at any later time.
         end: if row.outcome == OutcomeKind::Info { None } else { end },
         place: step_index.map(|at| at + 1),
         states: step.map(|step| (label(&step.before, 100), label(&step.after, 100))),

@@ -204,6 +204,7 @@ pub(crate) fn of_operation(history: &History, operation: &Operation) -> RunEvent
     };
     let time = last_time(operation);
     let what = describe(history, operation);
+    // The error is not repeated if the description already ends with it.
     let error = error.as_deref().filter(|error| !what.ends_with(error));
     let error = error.map_or_else(String::new, |error| format!("{error}, "));
     let key = operation.key.as_ref().map_or_else(String::new, |key| format!("{key} "));

@@ -147,6 +147,7 @@ impl Excerpt {
                 }
             }
         }
+        // A short log leaves the rest of its share of the budget to the logs after it.
         scans.sort_by_key(|(_, scan)| scan.stamped_lines);
         scans
     }

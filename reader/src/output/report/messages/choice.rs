@@ -134,6 +134,7 @@ pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) 
     let mut kept = Vec::new();
     let mut skipped = 0;
     for (message, is_kept) in messages.into_iter().zip(is_kept) {
+        // Messages that were left out before this step still count.
         skipped += message.skipped;
         if is_kept {
             kept.push(Message { skipped: std::mem::take(&mut skipped), ..message });

@@ -191,6 +191,7 @@ impl Window {
             wrap::padded(&self.paint(state.tone, &text), CELL_WIDTH)
         };
         let mut lines = self.packed(nodes.iter().zip(&states).map(cell));
+        // If a cell for each node does not fit, nodes in the same state share one text.
         if lines.len() > rows || self.room() < CELL_WIDTH {
             lines = self.packed(self.groups(nodes, &states).into_iter());
         }

@@ -109,6 +109,7 @@ pub(in crate::verdicts) fn part(
     }
 
     let changes = facts.leader_changes();
+    // A system without failover needs no partition that outlasts one.
     if plan.pacing.is_leaderless {
         let warning = "the leader changed, although the system states that it has no failover; \
             faults last until a new leader is elected only without that statement";

@@ -43,6 +43,7 @@ pub(super) fn check_history(search: &Check, history: &History) -> Option<Check> 
 
 /// Says what a history lacks in which the `search` found no violation. Returns `None` if it lacks nothing.
 pub(in crate::verdicts) fn check(search: &Check, periods: &[Period]) -> Option<Check> {
+    // The first period precedes every event of the nemesis, and the last one follows them all.
     let [_, since_first_event @ ..] = periods else { return None };
     let [during_faults @ .., _] = since_first_event else { return None };
     if search.verdict != Verdict::Valid {

@@ -96,6 +96,7 @@ pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> 
     let mut suspects = BTreeSet::new();
     for report in receipts.iter().flat_map(PowerLoss::disk_replies) {
         let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
+        // The reports are in order, so a later sync clears a node.
         if report.syncs() > 0 {
             suspects.remove(&report.node);
         } else if has_written {

@@ -70,6 +70,7 @@ pub(in crate::verdicts) fn part(
 /// Returns for how long before `end` nodes of the same kind ran different versions.
 fn mixed_seconds(plan: &PlanRecord, changes: &[VariantChange], end: Nanos) -> f64 {
     let mut kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.nodes.clone()));
+    // Without kinds, all nodes count as one kind.
     if kinds.is_empty() {
         kinds.push((1..=plan.nodes).map(NodeId).collect());
     }

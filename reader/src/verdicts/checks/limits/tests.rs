@@ -107,7 +107,11 @@ fn only_an_error_from_missing_files_excuses_a_crash() {
         error.set_reason(reason);
         let further = &FurtherRecords { run_errors: vec![error], ..Default::default() };
         let evidence = Evidence { further, ..Evidence::of(Facts::of(&history)) };
-        assert_eq!(excused(&evidence), [reason.is_some(), false]);
+        assert_eq!(
+            excused(&evidence),
+            [reason.is_some(), false],
+            "only the crash can be excused, and never the wrong answer"
+        );
     }
 }
 
@@ -181,6 +185,10 @@ fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
     let observations = &[exit(ExitCause::Unexplained, line)];
     for (class, is_excused) in [("clock", true), ("pause", false)] {
         let facts = Facts { observations, injections: &[fault(class)], ..Facts::of(&history) };
-        assert_eq!(excused(&Evidence::of(facts)), [is_excused, false]);
+        assert_eq!(
+            excused(&Evidence::of(facts)),
+            [is_excused, false],
+            "only the crash can be excused, and never the wrong answer"
+        );
     }
 }

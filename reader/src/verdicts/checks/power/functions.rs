@@ -101,11 +101,13 @@ fn without_effect(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<St
     };
     let (earlier, later) = calls.split_at(last + 1);
     let effects = earlier.iter().filter(|call| has_effect(facts, call)).count();
+    // `idle` counts the later calls that had no effect, although neither a fault nor a redirect hindered them.
     let idle = later
         .iter()
         .filter(|call| is_undisturbed(facts, call) && !is_redirect(error(call)))
         .count();
     let since = completed(calls[last])?.as_seconds();
+    // At the earlier rate, the idle calls would have had `idle * effects / earlier.len()` effects.
     let has_stopped = idle * effects >= LEAST_MISSED_EFFECTS * earlier.len();
     has_stopped.then(|| format!("{f} worked in {effects} of {} calls until {since:.1} s, but in none of {idle} later calls without a fault", earlier.len()))
 }

@@ -129,6 +129,7 @@ impl Acknowledgements {
         results: &mut RuleResults,
     ) {
         let RaftCall { from: node, term, .. } = message.call;
+        // `least` is the last entry that the node has acknowledged, so its log must be at least as up-to-date.
         let Some((least, acknowledgement)) = self.before(node, term).filter(|_| has_term(last))
         else {
             return;
@@ -137,6 +138,7 @@ impl Acknowledgements {
         let judges_tail = results.judges(KeptTail, node);
         let judges_loss = results.judges(ForgottenEntries, node);
         let Some(guesses) = self.find_lag(last, least) else { return };
+        // A log that is long enough and still behind ends with an entry of an older term.
         let is_long_enough = last.index.saturating_add(self.base.shift()) >= least.index;
         let rule = match is_long_enough {
             true if judges_tail => KeptTail,
@@ -189,6 +191,7 @@ impl Acknowledgements {
             return None;
         }
 
+        // A lag of exactly one entry may only mean that lastLogIndex counts from another base.
         let is_off_by_one = shown.term == least.term && index.saturating_add(1) == least.index;
         let guess = if is_off_by_one {
             self.base.note_difference(RaftField::LastLogIndex, index)

@@ -171,10 +171,12 @@ impl Commits {
             return;
         };
 
+        // Entries of an earlier term are not committed by counting replicas (§5.4.2).
         let is_known_as_old = (1..term).contains(&last.term) && index == last.index;
         if !is_known_as_old {
             raise(&mut leadership.held, follower, index);
         }
+        // The leader never got a withheld answer, so it cannot commit by it.
         if answer.is_withheld {
             return;
         }
@@ -216,6 +218,7 @@ impl Commits {
         let followers = voters.likely_followers();
         let leadership = &self.leaderships[&(term, leader)];
 
+        // A commit index that equals the acknowledged index shows that both count from the same base.
         if commit == leadership.acknowledged(followers, voters.likely) {
             self.base.note_match(commit);
         }
@@ -275,6 +278,7 @@ impl Commits {
         let Some((commit, announcement)) = earlier.max_by_key(|(commit, _)| *commit) else {
             return;
         };
+        // `lack` is the number of committed entries beyond the end of the new leader's log.
         let lack = commit.saturating_sub(last.index).saturating_sub(base.shift());
         if !results.judges(CommittedEntryLost, leader) || lack <= 0 {
             return;
@@ -283,6 +287,7 @@ impl Commits {
         // Each of the two fields may be off by one.
         let bases = [base.guess(RaftField::LastLogIndex), self.base.guess(RaftField::LeaderCommit)];
         let mut guesses = Vec::from_iter(bases.into_iter().flatten());
+        // A larger lack remains whatever the bases are, so it rests on no guess.
         if usize::try_from(lack).is_ok_and(|lack| lack > guesses.len()) {
             guesses.clear();
         }

@@ -102,11 +102,13 @@ impl Elections {
 
         election.named_leader = election.named_leader.or(named_leader);
         election.leaders.insert(from, message);
+        // This is a second leader of the term, which may turn the suspicion against the first into a proof.
         if let Some((suspect, count)) = election.suspect.take() {
             election.judge_leader(suspect, count, false, results);
         }
 
         if let Some(received) = election.received.get(&from) {
+            // The leader's own vote is not among those that it has received.
             voters.note_election(received.len() + 1);
         }
         let count = voters.count(term, from, election.candidacies.contains_key(&from));
@@ -228,8 +230,10 @@ impl Election {
     ) {
         let RaftCall { from: leader, term, .. } = message.call;
         let received = Vec::from_iter(self.received.get(&leader).into_iter().flatten());
+        // The leader has also voted for itself.
         let votes = received.len() + 1;
         if 2 * votes > voters.likely {
+            // The call only counts this message as judged by the rule.
             results.judges(UnelectedLeader, leader);
             return self.judge_vote(message, results);
         }

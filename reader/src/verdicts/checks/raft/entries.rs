@@ -42,9 +42,11 @@ impl ShownEntries {
         for (sent, offset) in entries.iter().zip(1..) {
             let position =
                 Position { term: sent.term, index: previous.index.saturating_add(offset) };
+            // The hash 0 means that the entry has no command. What a witness gets is not compared.
             let command = Some(sent.command).filter(|hash| *hash != 0 && !is_to_witness);
             shown.push(ShownEntry { position, command, message });
         }
+        // The term 0 means that the entry does not state its term.
         shown.retain(|shown_entry| shown_entry.position.term > 0);
 
         if let Some([before, after]) =
@@ -65,12 +67,14 @@ impl ShownEntries {
             });
         }
 
+        // Each pair is an entry that was shown before, and one of this append at the same index.
         let pairs = Vec::from_iter(shown.iter().flat_map(|new| self.at_index_of(new)));
         judge_matching(&pairs, leader, results);
         judge_completeness(&pairs, leader, commits, results);
 
         for new in shown {
             let known = self.0.entry((new.position.index, term, leader)).or_insert(new);
+            // An entry that was first shown without its command gives way to a later sighting.
             if known.command.is_none() {
                 *known = new;
             }

@@ -82,6 +82,7 @@ impl RaftMessage {
             RaftRequest::Vote { .. } => "grants",
             RaftRequest::Append { .. } => "accepts",
         };
+        // An answer that leaves its term out has the term 0.
         if answer.term == term || answer.term == 0 {
             format!("{verb} {request}")
         } else {

@@ -66,10 +66,12 @@ impl RuleResults {
         *self.violations.entry(rule).or_default() += 1;
 
         guesses.splice(..0, self.assumptions.guessed_name(rule, &messages));
+        // If no message has obeyed the rule yet, its field may mean something else in this system.
         if !self.was_obeyed(rule) {
             guesses.push(Guess::Meaning(rule.main_field()));
         }
         let guess = guesses.into_iter().find(|guess| !self.assumptions.confirms(*guess));
+        // Only the first suspicion is kept for each rule and guess.
         if self.suspicions.iter().any(|(known, proof)| (Some(*known), proof.rule) == (guess, rule))
         {
             return;

@@ -121,6 +121,7 @@ impl RaftRules {
         };
 
         acknowledgements.on_contact(to, term, from);
+        // A follower that passes on its leader's append is not judged as a leader.
         if elections.is_passed_on(message.call, named_leader) {
             return acknowledgements.distrust(to, term);
         }
@@ -146,6 +147,7 @@ impl RaftRules {
             acknowledgements.compare_bases(last, previous, results);
             commits.judge_new_leader(candidacy, message, &acknowledgements.base, results);
         }
+        // Systems disagree on the index before the first entry, so an append from the start is not compared.
         if is_in_place && previous.index >= 1 && !entries.is_empty() {
             self.entries.on_append(message, previous, entries, is_to_witness, commits, results);
         }

@@ -112,6 +112,7 @@ impl Voters {
         let new = Silences { term, start: message.time, accepted: BTreeMap::new() };
         self.latest.take_if(|latest| latest.term < term);
         let latest = self.latest.get_or_insert(new);
+        // Any entry may be the one by which the leader drops a silent voter.
         if latest.term == term && count > 0 {
             let is_silent = |node: &&NodeId| {
                 let since = latest.accepted.get(node).unwrap_or(&latest.start);

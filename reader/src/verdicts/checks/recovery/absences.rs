@@ -75,6 +75,7 @@ impl<'a> Finder<'a> {
             return None;
         }
 
+        // An answer just before the recorded end may already have needed the heal.
         let is_by_others = |attempt: &Attempt<'_>| {
             self.is_acknowledged_change(attempt)
                 && attempt.node.is_none_or(|node| !away.contains(&node))
@@ -169,6 +170,7 @@ impl<'a> Finder<'a> {
 
     /// Returns the longest time between `from` and `to` in which no change was acknowledged.
     fn longest_gap(&self, from: Nanos, to: Nanos) -> Wait {
+        // An attempt that ended after `from` may have begun a whole deadline earlier.
         let earliest = Nanos(from.0.saturating_sub(self.plan.deadline.as_nanos() as u64));
         let changes =
             self.attempts(earliest, to).filter(|attempt| self.is_acknowledged_change(attempt));

@@ -99,6 +99,7 @@ fn is_drawn(plan: &PlanRecord) -> bool {
 fn join(mut calm: Check, mut late: Check) -> Check {
     let mut failures = failures_of(std::slice::from_ref(&calm));
     if late.verdict > calm.verdict {
+        // The proofs belong to the check that is dropped, so its failures must not point to them.
         failures.iter_mut().for_each(|failure| failure.violation = None);
         late.set_failures(late.failures().into_iter().chain(failures));
         if calm.verdict != Verdict::Valid {
@@ -294,6 +295,7 @@ impl<'a> Review<'a> {
                     return true;
                 }
                 _ if seen.time > span.to => {}
+                // Only a node that was ready again before the fault began counts as up.
                 Observed::Ready { node } if seen.time <= absence.fault.began => {
                     down.remove(node);
                 }

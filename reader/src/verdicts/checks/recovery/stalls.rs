@@ -40,6 +40,7 @@ pub(super) fn failure(
     }
 
     let outages = delays.iter().filter_map(|delay| outage(facts, period, delay, reads));
+    // The minimum is the widest outage, which includes the others.
     let (detail, title) = match outages.min() {
         None | Some(Outage::Writes) => return failure,
         Some(Outage::Reads) => ("reads", "reads stopped working, but writes did not".to_owned()),
@@ -72,6 +73,7 @@ fn stuck_since(operations: &[Operation], keys: &[String], from: Nanos) -> Option
     let most = streaks.iter().map(|(failures, ..)| *failures).max()?;
 
     let longest = streaks.into_iter().filter(|(failures, ..)| *failures == most);
+    // Of these keys, take the earliest last success and the latest first failure.
     longest.map(|(_, right, wrong)| (right, wrong)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 

@@ -84,6 +84,7 @@ impl<'a> Comparison<'a> {
                 }
             }
 
+            // No key has moved the instant, so it lies in a window of every key.
             if next_instant == instant {
                 return Ok(());
             }

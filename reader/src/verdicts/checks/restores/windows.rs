@@ -142,6 +142,7 @@ pub(super) fn of_list<'a>(
         }
     }
 
+    // The list cannot have had its value before the last of the earlier accesses began.
     let opener = earlier.into_iter().max_by_key(|access| access.operation.invoked);
     let excluded = indexes(&later);
     let windows = vec![Window { opener, closer: first_acknowledged(later) }];

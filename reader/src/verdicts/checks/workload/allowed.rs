@@ -102,6 +102,7 @@ impl FailedKey<'_> {
 
         let mut edited = Vec::from_iter(self.operations.iter().copied().cloned());
         for operation in &mut edited {
+            // A refused change that may have taken effect is like one of unknown outcome.
             if allowed.refused_changes && has_failed(operation) && !only_reads(operation, reads) {
                 operation.outcome = Outcome::Info { index: None, time: None, error: None };
                 operation.end = None;
@@ -122,6 +123,7 @@ impl FailedKey<'_> {
         }
         excused.extend(self.wrong_answers.iter().map(|wrong| wrong.operation.index));
 
+        // An excused read is dropped. Any other excused operation keeps its change, and loses what it observed.
         edited.retain_mut(|operation| {
             !excused.contains(&operation.index) || keep_only_change(operation, reads)
         });

@@ -8,6 +8,7 @@ use workloads::TransactionVerdict;
 /// could not settle that.
 pub(super) fn add(mut check: Check, verdict: &TransactionVerdict, facts: &Facts<'_>) -> Check {
     check.warnings.extend(verdict.warnings.iter().cloned());
+    // A history from a file has no nodes.
     let is_run = facts.nodes > 0;
     if is_run && verdict.is_durability_in_doubt && check.verdict == Verdict::Valid {
         check.verdict = Verdict::Unknown;

@@ -144,6 +144,7 @@ pub(super) fn broken_rules(
         return (rules, Examination::default());
     };
 
+    // A later entry replaces an earlier one in the map, so the reverse order keeps the first of each key.
     let last_to_first = counted.result.violations.iter().rev();
     let first_of_key = BTreeMap::from_iter(last_to_first.map(|found| (&found.key, found)));
     for (rule, violation) in rules.iter_mut().zip(&mut judgement.violations) {

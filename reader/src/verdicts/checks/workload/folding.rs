@@ -82,6 +82,8 @@ impl Folding<'_> {
         let allowed = Allowed::by_failures(&listed, self.answers, object);
         let mut keys =
             self.failed_keys(violations, |place| allowed.may_explain(&occurrences[place], object));
+        // `untold` lists a key's violations of an unknown kind. A key without any may still hide one behind
+        // its wrong answers.
         keys.retain(|key| match object {
             Object::Register | Object::Set | Object::Counter if key.untold.is_empty() => {
                 !key.wrong_answers.is_empty()
@@ -113,6 +115,7 @@ impl Folding<'_> {
             }
         }
 
+        // Keep one new proof for each signature that is not listed yet.
         let listed = occurrences.iter().chain(unproven).filter(|found| !found.is_explained);
         let mut known = BTreeSet::from_iter(listed.map(|found| found.failure.signature.clone()));
         remaining_proofs.retain(|(_, found, _)| known.insert(found.failure.signature.clone()));

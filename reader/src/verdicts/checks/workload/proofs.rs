@@ -94,6 +94,7 @@ fn better_answer<'a>(
     workload: &dyn Workload,
     recording: &Recording<'a>,
 ) -> Option<&'a WrongAnswer<'a>> {
+    // Only a violation that is about the order of operations is proved anew.
     violation.order_reason()?;
     let answer = WrongAnswer::of(violation, recording.answers)?;
     let on_key =

@@ -37,6 +37,7 @@ pub(super) fn argue<'a>(case: &Case<'a>) -> Option<Argument<'a>> {
             let counted = sum.describe_counted(case, read);
             let mut argument = sum.argument(case, Some(read), &origin, miss)?;
             argument.diagnosis.reasons.extend(counted);
+            // If the answer is only wrong beside this read, the read may be the wrong one instead.
             if !is_wrong_alone {
                 argument.diagnosis = case.with_rivals(&[read], argument.diagnosis);
             }
@@ -56,6 +57,7 @@ pub(super) fn argue<'a>(case: &Case<'a>) -> Option<Argument<'a>> {
         return sum.argument(case, last_read, &origin, miss);
     }
 
+    // No sum contradicts the answer alone, so the proof keeps the other reads of the checker's counterexample.
     let reads = case.other_reads.iter().copied().chain([case.culprit]);
     let Sum { start, adds } = Sum::from_adds(case, reads.min_by_key(|read| read.start)?, initial);
     let mut diagnosis = case.without_order();

@@ -21,6 +21,7 @@ pub(super) fn argue<'a>(case: &Case<'a>) -> Option<Argument<'a>> {
     let mut reads = reads.filter(|read| last_write.is_none_or(|write| !precedes(read, write)));
     let from_read = reads.find_map(|read| {
         let mut argument = argue_from(case, Some(read), seen)?;
+        // If the answer is only wrong beside this read, the read may be the wrong one instead.
         if alone.is_none() {
             argument.diagnosis = case.with_rivals(&[read], argument.diagnosis);
         }
@@ -47,6 +48,7 @@ fn argue_from<'a>(
     let Since { certain, possible } = case.since(confirmation);
     let (writes, possible): (Vec<_>, Vec<_>) =
         possible.into_iter().partition(|change| change.f == "write");
+    // A certain write has replaced the confirmed text, so nothing follows from that text.
     if certain.iter().any(|change| change.f == "write") {
         return None;
     }

@@ -177,6 +177,7 @@ fn absence_from_cluster<'a>(
 ) -> Vec<&'a Operation> {
     let misses = missing_reads(change);
     for inquiry in inquiries {
+        // `asked` holds the misses within this inquiry. They must be all of its reads of the key.
         let asked = inquiry.within(&misses);
         if !asked.is_empty()
             && (inquiry.is_final || have_lasted(&asked))

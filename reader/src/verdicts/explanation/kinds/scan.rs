@@ -144,6 +144,7 @@ impl<'a> Scan<'a> {
 
     pub(super) fn set(&mut self, operations: &[&'a Operation], initial: &Value) {
         let presence = |is_in| if is_in { &Value::Bool(true) } else { &Value::Bool(false) };
+        // Each element is scanned like a register that holds true or false, with its own writes and reads.
         let mut elements: BTreeMap<String, (&Value, Vec<_>, Vec<_>)> = BTreeMap::new();
         let mut whole_reads = Vec::new();
         for &operation in operations {

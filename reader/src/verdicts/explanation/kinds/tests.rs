@@ -247,6 +247,7 @@ fn a_missed_change_has_the_kind_that_later_answers_show() {
         ),
         (&format!("{stale}; {{n1 read 1}}"), "lost-write stale-read", "a lag excuses no loss"),
     ] {
+        // In every script, n2 first misses the write of 2.
         let script = format!("n1 write 1; n1 write 2; n2 read 1; {later}");
         assert_eq!(kinds_of_script(&script), expected, "{later}: {why}");
     }

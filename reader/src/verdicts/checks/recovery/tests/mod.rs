@@ -384,6 +384,7 @@ fn a_service_that_has_worked_must_go_on_working() {
         |seconds, operation| working().with(seconds, operation).with(30..31, "write b ok");
     let timeouts = || stalled(2..14, "write b info timeout");
 
+    // The first write that fails is at 2 s, and the last one at 13 s.
     assert_eq!(
         timeouts().check().message,
         "no write succeeded for 11.0 s, without any fault in effect"
