@@ -49,6 +49,7 @@ impl Writers {
             return;
         };
         if self.last.replace(node) != Some(node) {
+            // A streak that ends this early shows no leader, so its writes count as strays.
             if self.streak < SHORTEST_STREAK {
                 self.strays += self.streak;
             }

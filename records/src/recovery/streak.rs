@@ -176,6 +176,7 @@ impl Streak {
     /// Extends the time of the failures to the end of this attempt, and counts the attempt and its error.
     fn add_failure(&mut self, attempt: &Attempt<'_>) {
         let first_failure = *self.first_failure.get_or_insert(attempt.ended);
+        // An attempt that was already under way at the first failure is no retry.
         self.has_failed_again |= attempt.invoked >= first_failure;
         self.failed_until = self.failed_until.max(attempt.ended);
         self.asked_until = self.asked_until.max(attempt.ended);

@@ -143,6 +143,7 @@ pub fn own_functions<'a>(excerpt: &[&'a str]) -> Vec<&'a str> {
     let mut functions = Vec::new();
     let mut has_frames = false;
     for (index, line) in excerpt.iter().enumerate() {
+        // The second stack trace begins here.
         if has_frames && (is_panic_of_thread(line) || line.starts_with("goroutine ")) {
             break;
         }
@@ -153,6 +154,7 @@ pub fn own_functions<'a>(excerpt: &[&'a str]) -> Vec<&'a str> {
             functions.push(function.trim_end_matches(|c: char| c.is_ascii_digit()));
         }
     }
+    // Python prints the innermost frame last.
     if excerpt.iter().any(|line| line.starts_with("Traceback ")) {
         functions.reverse();
     }
@@ -162,6 +164,7 @@ pub fn own_functions<'a>(excerpt: &[&'a str]) -> Vec<&'a str> {
 /// Returns the function that `line` names, and the line that has its file.
 fn frame<'a>(line: &'a str, next: &'a str) -> Option<(&'a str, &'a str)> {
     let text = line.trim();
+    // Go prints the function on one line, and its file on the next.
     if next.contains(".go:") && next.starts_with([' ', '\t']) {
         let (path, _arguments) = text.strip_suffix(')')?.rsplit_once('(')?;
         return Some((path.rsplit('/').next()?, next));

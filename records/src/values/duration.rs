@@ -32,6 +32,7 @@ pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
         let (_, scale) = allowed[at];
         let part = micros(number, scale).ok_or_else(error)?;
         total = total.checked_add(part).ok_or_else(error)?;
+        // Only smaller units may follow.
         allowed = &allowed[at + 1..];
         rest = tail;
     }

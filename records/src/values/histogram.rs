@@ -80,6 +80,7 @@ mod tests {
         }
         for q in [0.5, 0.9, 0.99] {
             let seen = histogram.quantile(q).as_micros() as f64;
+            // The exact quantile is `q * 10_000`. The histogram may round it up by its accuracy of 7 %.
             assert!(seen >= q * 10_000.0 && seen <= q * 10_000.0 * 1.07, "{q}: {seen}");
         }
         assert_eq!(histogram.max(), Duration::from_millis(10));

@@ -48,6 +48,7 @@ pub fn label(text: &str, limit: usize) -> String {
         if is_reversed && c != ' ' && !is_right_to_left(c) {
             is_reversed = false;
             shown.push(LEFT_TO_RIGHT_MARK);
+            // The text has its own mark here, which must not be doubled.
             if c == LEFT_TO_RIGHT_MARK {
                 continue;
             }

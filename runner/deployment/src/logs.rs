@@ -165,6 +165,7 @@ pub(super) fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -
     loop {
         line.clear();
         let length = (&mut lines).take(PIECE_BYTES).read_until(b'\n', &mut line)? as u64;
+        // An unfinished line is left for the next search. A piece of a very long line counts as complete.
         if line.last() != Some(&b'\n') && length < PIECE_BYTES {
             return Ok(false);
         }
@@ -228,6 +229,7 @@ pub(super) fn panics(
             continue;
         };
         let is_repeat = || found.iter().any(|seen| words(seen).eq(words(&panic)));
+        // The first few panics are all kept. After those, repeats are left out.
         if found.len() < REPEATED_PANICS || !is_repeat() {
             found.push(panic);
         }

@@ -88,6 +88,7 @@ impl Deployment {
         let _ = self.inner.signal(node, NodeSignal::Terminate);
         let time_left = deadline.saturating_duration_since(Instant::now());
         let status = self.launcher().await_exit(process, time_left).or_else(|_| {
+            // Only a node that was ready is expected to shut down in order, so only that one earns a warning.
             if address.is_some() {
                 self.inner.process_log.lock().forced_shutdown.get_or_insert((node, limit));
             }
@@ -96,6 +97,7 @@ impl Deployment {
         })?;
 
         self.inner.await_closed_ports(node)?;
+        // A shell or a container reports a signal as 128 plus its number.
         let kill_statuses =
             [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)];
         Ok(ObservedShutdown {

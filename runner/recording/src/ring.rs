@@ -215,6 +215,7 @@ mod tests {
         }
 
         let (times, gaps) = contents(folder.path());
+        // A segment holds three records. The first two segments and the last two are kept.
         assert_eq!(times, [1, 2, 3, 4, 5, 6, 16, 17, 18, 19, 20]);
         assert_eq!(
             (gaps, count(folder.path())),

@@ -98,6 +98,7 @@ pub(super) fn find_faults(
     }
 
     let mut selected = all_usable_faults(system, has_fast_rounds, &applicable);
+    // The first word is `all` or `swarm`. Each later one leaves out a class.
     for word in text.split(',').skip(1) {
         selected.exclude(word.trim())?;
     }
@@ -128,6 +129,7 @@ fn all_usable_faults(
     let mut omitted = Vec::new();
     let known = faults::registry::in_scope();
 
+    // Upgrades are planned by `--upgrade-to`, and are never drawn.
     for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
         let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
         if !has_needed_layers {

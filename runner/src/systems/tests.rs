@@ -499,6 +499,7 @@ fn inline_files_and_hooks_are_read_or_refused_by_name() {
     let describe = |InlineFile { target, content, mode, owner }: &InlineFile| {
         format!("{target} {} {mode:o} {owner:?}", String::from_utf8_lossy(content))
     };
+    // The modes are octal: 256 is 400, and the default is 444. Compose turns `$$` into `$`.
     let wanted = [
         "/run/secrets/pw s3cret 440 [0, 7]",
         "/run/secrets/s s3cret 400 [0, 0]",

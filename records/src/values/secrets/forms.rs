@@ -61,6 +61,7 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
     match (character, &text[slashes..]) {
         ('\\', _) if slashes > 0 => Some(slashes),
         ('\t', [b't', ..]) if slashes > 0 => Some(slashes + 1),
+        // A URL's query spells a space as a plus sign.
         (' ', [b'+', ..]) => Some(slashes + 1),
         (_, rest) => unescaped_length(rest).map(|length| slashes + length),
     }

@@ -251,6 +251,7 @@ fn occurrence_at<'a>(
         return None;
     }
     let end = start + bytes_of_text;
+    // A mask names its secret. That name must not be masked in turn.
     let is_name_in_mask = text[..start].ends_with(MARK.as_bytes());
     if is_name_in_mask || is_within_word(&secret.value, &text[..start], &text[end..]) {
         return None;

@@ -112,6 +112,7 @@ impl Tail {
                 };
                 let mut tail = Self::new(path);
                 tail.read(&mut on_assertion);
+                // The last line may lack its line end.
                 on_assertion(&tail.progress.partial);
             }
         }

@@ -126,6 +126,7 @@ pub(super) fn audit(
 fn leaks(snapshot: &SocketSnapshot) -> BTreeSet<Leak> {
     let mut found = BTreeSet::new();
     for &(process, network) in &snapshot.process_networks {
+        // Without networks of their own, all nodes belong in the network of the harness.
         let expected = if snapshot.node_networks.is_empty() {
             Some(&snapshot.harness_network)
         } else {
@@ -243,6 +244,7 @@ fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
         let is_node_network = snapshot.owner(*network).is_some();
         for entry in table {
             let ends = [entry.local, entry.remote];
+            // A socket that no process holds any more has the inode 0.
             let is_connected = entry.state == SocketState::Connected && entry.inode != 0;
             let leak = match snapshot.holders.get(&entry.inode) {
                 Some(holders) => {

@@ -70,6 +70,7 @@ fn address(text: &str) -> Option<SocketAddr> {
             for (at, place) in octets.chunks_exact_mut(4).enumerate() {
                 place.copy_from_slice(&word(at)?);
             }
+            // An IPv4 address that is mapped into IPv6 must compare equal to the plain one.
             Ipv6Addr::from(octets).to_canonical()
         }
         _ => return None,

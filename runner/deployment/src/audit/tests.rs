@@ -182,6 +182,7 @@ fn a_network_has_only_processes_of_its_node_and_no_way_out() {
 #[test]
 fn who_holds_what_nobody_holds_is_asked_twice() {
     let mut snapshot = clean();
+    // The socket with the inode 2 loses its holder.
     snapshot.holders.remove(&2);
     assert_eq!(found(&snapshot), Vec::<String>::new(), "it may have been closed meanwhile");
 

@@ -53,6 +53,7 @@ impl Recreation {
             ignore_progress,
         )?;
 
+        // The new container has the restart policy of the file again, but the engine must restart no node.
         supervisor
             .docker
             .call(&["update", "--restart=no", id])

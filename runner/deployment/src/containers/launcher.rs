@@ -206,6 +206,7 @@ impl ContainerLauncher {
                 // The container has neither ended nor begun to run.
                 Err(LaunchError::Timeout { .. })
                     if !follow_if_running(docker, id, container.node, &self.clocks) => {}
+                // The container has ended already, or it runs.
                 Ok(_) | Err(LaunchError::Timeout { .. }) => {
                     self.update(index, |life| life.is_up = true);
                     self.begin_post_start(index, pid);

@@ -326,6 +326,7 @@ impl Setup<'_> {
         let Self { project, layout, .. } = self;
         let service = &project.services[&container.service];
         let mut provisions = service.provisions.clone();
+        // A hook that runs once for the whole service runs with the first replica.
         provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
 
         let mut options = self.labels().to_vec();

@@ -200,6 +200,7 @@ impl<'a> Startup<'a> {
             (true, Some("unhealthy")) => Stage::Unhealthy,
             (true, Some("starting")) => Stage::Checking,
             (true, _) => Stage::Running,
+            // A node must keep running, so even its clean exit is a failure.
             (false, _) if state.exit_code == 0 && container.node.is_none() => Stage::Completed,
             (false, _) if self.retries[index] > 0 => {
                 self.retries[index] -= 1;

@@ -485,6 +485,7 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
         end();
         launcher.await_exit(NodeProcess { node, pid }, LIMIT)
     };
+    // The fake engine reports the content of the file as the exit code.
     let write = |name: &str| std::fs::write(folder.path().join(name), "2").unwrap();
 
     live(&|| assert!(launcher.signal(node, NodeSignal::Kill).is_ok())).unwrap();

@@ -99,6 +99,7 @@ pub(super) fn start(
             for kept in &mut tended {
                 attend(&launcher, kept);
             }
+            // The thread must not keep the launcher alive while it sleeps.
             drop(launcher);
             std::thread::sleep(INTERVAL);
         }

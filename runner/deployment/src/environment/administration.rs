@@ -372,6 +372,7 @@ impl<W: RunObserver> RealEnvironment<W> {
                 () = ended => sleep(HESITATION).await,
                 joined = self.join(node, JoinAs::Voter) => {
                     joined?;
+                    // The node is a voter now, so an exit is no longer expected.
                     let may_exit = false;
                     process_log.lock().permit_exit(node, may_exit);
                     return started;
@@ -554,6 +555,7 @@ mod tests {
 
     #[test]
     fn after_the_last_incarnation_there_is_none() {
+        // `INCARNATIONS` is 40.
         assert_eq!(super::incarnation_after(NodeId(1), 39).unwrap(), 40);
         let none = super::incarnation_after(NodeId(1), 40).unwrap_err();
         assert!(none.to_string().starts_with("n1 was replaced 40 times"), "{none}");

@@ -82,6 +82,7 @@ pub(super) fn start(
     });
 
     started.map_err(|failure| {
+        // A lost host explains the failure better than the error that followed from the loss.
         let failure = fleet.loss().unwrap_or(failure);
         // The files may explain the failure, but their absence must not hide it.
         let _ = (fleet.close(), fleet.fetch(FileKind::Other), fleet.fetch(FileKind::Data));

@@ -18,6 +18,7 @@ pub fn names(value: &str) -> Result<Vec<String>, Failure> {
         Failure::usage(format!("`--hosts {value}`{read_as}: {why}"))
             .hint("name hosts as `ssh` takes them, such as `--hosts a,ada@b`, or a file with one on each line")
     };
+    // A value with a slash means a file even if it is missing, unless the slash is that of `ssh://`.
     let text = if path.is_file() || (value.contains('/') && !value.contains("ssh://")) {
         match std::fs::metadata(path) {
             Ok(file) if file.is_file() && file.len() <= FILE_LIMIT_BYTES => read_settings(path),
@@ -36,6 +37,7 @@ fn parse(text: &str) -> Result<Vec<String>, String> {
     let mut names: Vec<String> = Vec::new();
     for name in lines.flat_map(|line| line.split([',', ';'])).map(str::trim) {
         let is_allowed = |letter: char| letter.is_alphanumeric() || ".-_@:/[]%".contains(letter);
+        // `ssh` would take a name with a leading dash for an option.
         if name.starts_with('-') || !name.chars().all(is_allowed) {
             return Err(format!("`{name}` is not the name of a host"));
         }

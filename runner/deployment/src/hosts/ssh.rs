@@ -148,6 +148,7 @@ impl Ssh {
     fn unstarted(&self, host: &str, machine: &str, error: &io::Error) -> Failure {
         let errors = self.errors(END_LIMIT);
         let glibc = machine.split_once(" glibc ").map(|(_, version)| version);
+        // Without glibc the program's loader is missing, which the shell reports as "not found".
         let is_libc = errors.iter().any(|line| line.contains("GLIBC_"))
             || (glibc.is_none() && errors.iter().any(|line| line.contains("/harness: not found")));
         let failure = if is_libc {

@@ -97,6 +97,7 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
         })?,
     };
 
+    // A bare name is looked up on the PATH of each host. A longer path is a file of this machine.
     let program = program.map(|path| match path.components().count() {
         1 => Ok(Place::Named(path)),
         _ => copy(&path, Bundle::of_file).map_err(|error| {

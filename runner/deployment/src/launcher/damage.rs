@@ -332,7 +332,11 @@ mod tests {
             assert!(undo.apply().unwrap());
             offsets.insert(flipped.offset);
         }
-        assert_eq!(offsets, BTreeSet::from([0, 1, 2, 3]));
+        assert_eq!(
+            offsets,
+            BTreeSet::from([0, 1, 2, 3]),
+            "the zeros after the first four bytes are only preallocated"
+        );
     }
 
     #[test]
@@ -384,6 +388,7 @@ mod tests {
     fn a_file_that_is_larger_than_the_memory_is_cut_and_restored() {
         let folder = tempfile::tempdir().unwrap();
         let data = Confined::entry(folder.path());
+        // The file is sparse. It has 1 TiB, and its only written byte is in the middle.
         let far = 1 << 39;
         let file = data.join("map").create().unwrap();
         file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
@@ -408,7 +413,11 @@ mod tests {
             let (truncated, undo) = place.truncate().unwrap();
             let mut left = fs::read(&path).unwrap();
             assert_eq!(left, content[..truncated.length as usize]);
-            assert_eq!(truncated.length + truncated.removed, 1003);
+            assert_eq!(
+                truncated.length + truncated.removed,
+                1003,
+                "the log has 4 written and 999 preallocated bytes"
+            );
 
             if has_appended {
                 left.push(5);

@@ -346,6 +346,7 @@ impl ProcessLog {
             return false;
         };
 
+        // Taking the state also resets it, so that no intent outlives its process.
         let mut state = std::mem::take(state);
         if status.is_among(self.restart_codes(node)) {
             state.intents.push(Intent::Restart);

@@ -22,7 +22,7 @@ fn an_ended_process_is_reported_until_the_next_one_starts() {
     let mut process_log = process_log();
     assert_eq!(process_log.ended_pid(NODE), None);
     process_log.exited(exit(ExitStatus::Code(78)));
-    assert_eq!(process_log.ended_pid(NODE), Some(42));
+    assert_eq!(process_log.ended_pid(NODE), Some(42), "the process that the fixture has spawned");
     process_log.spawned(NODE, 43);
     assert_eq!(process_log.ended_pid(NODE), None);
 }

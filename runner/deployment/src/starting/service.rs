@@ -154,6 +154,7 @@ impl Inner {
             let DeployError::NotReady { node, ref mut advice, .. } = error else {
                 return Err(error);
             };
+            // A panic is not returned here. `check_first_start` reports it later.
             if self.settings.system.lifecycle().is_some() && self.has_panicked(node) {
                 self.services.lock().start_error = Some(error);
                 break;

@@ -63,9 +63,11 @@ impl Child {
         let first = crash.or(self.end.first_status)?;
 
         let readers = self.spared_readers(tree);
+        // The readers have had their time, so they are now asked to end too.
         if self.end.is_drain_over() && std::mem::take(&mut self.end.has_spared_readers) {
             tree.terminate_group(&BTreeSet::new());
         }
+        // In a shutdown without a crash, the node lasts until its last process has ended.
         if let (Some(asked), None) = (&mut self.end.asked, crash) {
             let left = tree.terminate_orphans(asked, &readers);
             if left.iter().all(|pid| readers.contains(pid)) {
@@ -77,6 +79,7 @@ impl Child {
         }
 
         let has_left_processes = tree.signal_all(Signal::SIGKILL, &readers);
+        // The status is decided once. Later calls only wait for the readers.
         if self.end.status.is_none() {
             let status = crash.unwrap_or_else(|| self.status_behind(first, has_left_processes));
             if has_left_processes && status.is_success() {

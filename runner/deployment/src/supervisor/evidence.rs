@@ -80,6 +80,7 @@ fn await_states(
         if !states.is_empty() && wanted(&states) {
             return Ok(begin.elapsed());
         }
+        // Without any thread the process is gone, and waiting cannot help.
         if states.is_empty() || begin.elapsed() >= limit {
             return Err(states);
         }

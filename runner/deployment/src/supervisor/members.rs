@@ -114,6 +114,7 @@ impl Members {
             self.release_readers();
         }
 
+        // Until a server is found, search often at first, and less often as the node gets older.
         let pause = if lacks_server {
             (self.began.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
         } else {
@@ -136,6 +137,7 @@ impl Members {
     /// Decides the job of a process. Its parent already has one.
     fn job_of(&self, process: &ProcessInfo, all: &[ProcessInfo]) -> Job {
         let job = |pid| self.jobs.get(&pid).copied();
+        // The job that an earlier search gave this process.
         let known = job(process.pid);
         let parent = process.parent.and_then(job);
         let is_orphan = process.parent.is_none() && process.pid != self.first;

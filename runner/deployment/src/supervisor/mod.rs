@@ -280,6 +280,7 @@ impl Supervisor {
         let mut inherited = vec![("socket-fd", their_socket.as_raw_fd())];
         inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
         let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
+        // Close the supervisor's ends here, so that a read notices when the supervisor is gone.
         drop((their_socket, their_disks));
 
         let shared = Arc::new(Shared::default());

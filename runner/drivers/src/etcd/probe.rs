@@ -223,6 +223,7 @@ mod tests {
         let list = MemberListResponse {
             members: vec![
                 member(u64::MAX, "http://10.77.0.1:2380"),
+                // The last two bytes are the node's number: 256 + 44 = 300.
                 member(5, "https://10.77.1.44:2380"),
                 member(6, "http://10.78.0.3:2380"),
                 member(7, "unix://10.77.0.3:2380"),
@@ -250,6 +251,7 @@ mod tests {
         assert_eq!((seen.role, seen.leader, seen.term), (Role::Leader, Some(NodeId(2)), 3));
         assert_eq!((seen.commit, seen.applied), (9, 8));
 
+        // etcd reports the leader 0 if it knows none.
         status.leader = 0;
         assert_eq!(view(&status, None).unwrap().role, Role::Follower);
 

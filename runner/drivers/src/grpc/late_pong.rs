@@ -40,6 +40,7 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for LatePong<W> {
     ) -> Poll<io::Result<usize>> {
         let Self { socket, pinged, due, is_flushed } = self.get_mut();
         if std::mem::take(is_flushed) {
+            // Report the pong as written, but hold it back. It precedes the first write after `PONG_DELAY`.
             if bytes == PONG && pinged.is_none() {
                 *pinged = Some(Instant::now());
                 return Poll::Ready(Ok(bytes.len()));

@@ -166,6 +166,7 @@ async fn receive(response: ResponseFuture) -> Result<Bytes, Status> {
     }
 
     let body = Bytes::from(body);
+    // A message begins with one byte that says whether it is compressed, and four bytes of length.
     match body.split_first_chunk::<5>() {
         Some((&[UNCOMPRESSED, ref length @ ..], message))
             if u32::from_be_bytes(*length) as usize == message.len() =>

@@ -210,6 +210,9 @@ mod tests {
     fn each_row_has_a_code_of_its_own_and_a_sentence() {
         let codes: std::collections::BTreeSet<&str> = TABLE.iter().map(|row| row.code).collect();
         assert_eq!(codes.len(), TABLE.len());
-        assert!(TABLE.iter().all(|row| row.about.split_whitespace().count() > 4));
+        assert!(
+            TABLE.iter().all(|row| row.about.split_whitespace().count() > 4),
+            "a sentence has at least five words"
+        );
     }
 }

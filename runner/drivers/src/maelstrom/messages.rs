@@ -106,6 +106,7 @@ mod tests {
             (&*content.kind, &*content.text),
             ("copy", "term 3, write {cas, from 5, key 7, to [69]}")
         );
+        // All numbers but 69 are in bookkeeping fields.
         assert_eq!((content.values, content.asks), (vec!["69".to_owned()], Some(4)));
 
         let weight = |body: &str| describe(format!(r#"{{"body":{body}}}"#).as_bytes()).weight;

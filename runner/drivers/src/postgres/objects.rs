@@ -214,6 +214,7 @@ async fn describe(sql: &mut Connection, object: &str) -> Result<Value, SqlError>
         }
 
         let query = summary("id", &format!("{table} where {condition}"));
+        // Run the same query with only one kind of scan enabled at a time. The results must agree.
         for scan in SCANS {
             let settings =
                 SCANS.map(|other| format!("set local enable_{other} = {}; ", other == scan));

@@ -84,6 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_transaction_that_writes_locks_what_it_reads() {
+        // The spelling is drawn at random, so try often enough to meet one that locks.
         let locks = |may_lock| (0..50).any(|_| read("t", "id", 1, may_lock).contains(" for "));
         let seen = spelling::offer(Some(1), async { [locks(false), locks(true)] }).await;
         assert_eq!(seen, [false, true]);

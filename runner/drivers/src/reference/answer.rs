@@ -231,7 +231,7 @@ mod tests {
     /// version may send an unknown one.
     #[test]
     fn the_class_is_the_node_s_own_code() {
-        assert!(reasons().count() > 10);
+        assert!(reasons().count() > 10, "the loop below must have reasons to try");
         for reason in reasons() {
             for (code, class) in [
                 (ErrorCode::NotLeader, Definite),

@@ -24,6 +24,7 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
     let port =
         |node: &ServiceConfig| node.option("--listen-client")?.rsplit(':').next()?.parse().ok();
     let ports: BTreeSet<Option<u16>> = nodes.iter().map(port).collect();
+    // With the port 0 a node would choose any port, which the clients could not know.
     let [Some(port @ 1..)] = Vec::from_iter(ports)[..] else {
         return Err("all nodes must have the same port in `--listen-client`".to_owned());
     };

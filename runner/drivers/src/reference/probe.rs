@@ -116,6 +116,7 @@ fn raft_state(response: &StatusResponse) -> Option<RaftState> {
         stored_vote: decode_id(response.durable_vote),
         commit: response.commit,
         commit_term: response.commit_term,
+        // The entries that a snapshot covers are stored too, even if the log no longer has them.
         stored: response.durable.max(snapshot),
         last: response.last,
         last_term: response.last_term,

@@ -67,6 +67,7 @@ fn a_flood_gets_fewer_stamps() {
     }
     index.poll(&|| Nanos(NANOS_PER_STAMP + 2), true);
 
+    // Three more lines: the header, the stamp that `NANOS_PER_STAMP` allows, and that of the last poll.
     assert_eq!(fs::read_to_string(log.index()).unwrap().lines().count() as u64, INITIAL_STAMPS + 3);
     let lines = lines(&log);
     assert_eq!(lines[INITIAL_STAMPS as usize], "10000000 x 1");

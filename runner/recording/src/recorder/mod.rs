@@ -373,6 +373,7 @@ impl Recorder {
         }
         state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
 
+        // An operation with an unknown outcome may still take effect, so its process must not invoke another.
         let retired = kind == Kind::Info;
         if retired {
             state.retired.insert(operation.process);

@@ -204,7 +204,11 @@ mod tests {
 
         let to = CpuTicks::parse("cpu  60 0 10 100 10 0 0 20 0 0").unwrap();
         let used = to.since(from);
-        assert_eq!((used.share(used.idle), used.share(used.steal)), (0.3, 0.2));
+        assert_eq!(
+            (used.share(used.idle), used.share(used.steal)),
+            (0.3, 0.2),
+            "of 100 further ticks, 30 were idle and 20 were stolen"
+        );
 
         assert_eq!(CpuTicks::parse("intr 1 2 3"), None);
         assert_eq!(CpuTicks::parse("cpu 1 2"), None, "the line has too few fields");

@@ -72,7 +72,11 @@ fn half_of_all_clusters_have_five_nodes() {
     let sizes: Vec<u16> =
         (0..60).filter_map(|seed| nodes(super::SIZES, Seed(seed), |_| true)).collect();
     let count = |size| sizes.iter().filter(|drawn| **drawn == size).count();
-    assert_eq!([3, 4, 5, 6].map(count), [10, 10, 30, 10]);
+    assert_eq!(
+        [3, 4, 5, 6].map(count),
+        [10, 10, 30, 10],
+        "the sizes come up as often as `SIZES` lists them"
+    );
     assert!(
         (0..60).all(|seed| nodes(super::SIZES, Seed(seed), |size| size < 4) == Some(3)),
         "3 is the only size that is allowed"
@@ -88,5 +92,6 @@ fn nodes_that_use_udp_always_get_the_faults_of_packets() {
         let chosen = (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, Seed(seed)));
         chosen.filter(|(classes, _)| classes.iter().any(|class| class == "packet-loss")).count()
     };
+    // Without UDP, `packet-loss` competes with the other classes, and only a few of the 20 seeds draw it.
     assert!(seeds_with_loss(true) == 20 && seeds_with_loss(false) < 5);
 }

@@ -443,6 +443,7 @@ fn find_bug(
     let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     let found = bugs.iter().find(|bug| bug.name == name).copied();
     let bug = found.ok_or_else(|| Failure::unknown_name("bug", name, "--bug", &known))?;
+    // A bug that lists no workloads is accepted with any.
     match bug.workloads.first() {
         Some(best) if !bug.workloads.contains(&workload.name()) => {
             let message = format!("workload `{}` cannot show the bug `{name}`", workload.name());

@@ -100,6 +100,7 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
     for seed in 0..12 {
         let mut plan = resolve(&format!("--faults all --seed {seed}")).unwrap();
         assert!(plan.schedule.entries.is_empty() && plan.rounds.len() > 40);
+        // 45 ms is the fastest election timeout of the reference cluster.
         assert!(plan.election.as_millis() == 45 && plan.varies_snapshots);
         assert!(plan.faults.iter().any(|class| class == "message"));
         leases.push(plan.lease_drift_ppm);
@@ -482,7 +483,11 @@ fn shards_change_the_defaults_and_add_their_faults() {
         "shards default to five nodes, three keys a shard and a lower rate"
     );
     assert_eq!(resolve("--bug moved-range-serves").unwrap().clients, plan.clients);
-    assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));
+    assert_eq!(
+        (plan.election.as_millis(), plan.lease_drift_ppm),
+        (90, None),
+        "shards have their own fastest election timeout, and no leases"
+    );
     assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
 
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), plan);

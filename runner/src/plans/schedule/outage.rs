@@ -139,7 +139,10 @@ mod tests {
                     && first.target == Target::All
                     && !faults::Crash::is_rolling(&first.how);
                 assert_eq!(is_outage, is_durable, "{faults}, seed {seed}: {first:?}");
-                assert!(!is_durable || first.trigger.latest() <= Duration::from_secs(4));
+                assert!(
+                    !is_durable || first.trigger.latest() <= Duration::from_secs(4),
+                    "clients work for at most `LONGEST_WARM_UP` before the outage"
+                );
                 assert!(!plan.faults.iter().any(|class| class == "disk-full"));
             }
         }

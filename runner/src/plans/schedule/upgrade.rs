@@ -209,6 +209,7 @@ impl Plan {
         if system.profile().faults.survives_downgrade {
             let mut downgrades = steps.clone();
             downgrades.iter_mut().for_each(|step| Upgrade::set_downgrade(&mut step.how));
+            // The nodes go back in the reverse order of their upgrades.
             steps.extend(downgrades.into_iter().rev());
         }
 
@@ -238,6 +239,7 @@ impl Plan {
     /// Returns the steps that upgrade `kind`: a step for each node, or a single step for all. They still lack their
     /// IDs, times and seeds.
     fn upgrade_steps(&self, kind: &NodeKind) -> Vec<Entry> {
+        // If no single node may be down, the only allowed restart is that of all nodes.
         let is_at_once = survives_outage(kind)
             && (kind.budget.down == 0 || self.seed.0.is_multiple_of(ALL_AT_ONCE_PERIOD));
         let target = if is_at_once { Target::All } else { Target::One };

@@ -327,6 +327,7 @@ mod tests {
 
         let [cut, kill] = &schedule.entries[..] else { panic!("{schedule:?}") };
         let ms = Duration::from_millis;
+        // Without `until`, the entry waits for `DEFAULT_WAIT`, so at the latest it begins at 2 s + 5 s.
         let armed = Trigger::OnLeaderChange { armed: ms(2000), after: ms(20), latest: ms(7000) };
         assert_eq!((cut.id, cut.trigger, cut.duration), (1, armed, ms(1500)));
         assert_eq!((cut.shape, cut.heal), (Some(PartitionShape::Isolate), Some(Heal::Cut)));

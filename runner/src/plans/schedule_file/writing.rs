@@ -106,6 +106,7 @@ mod tests {
             assert!(read.repeats, "{written}");
             read.schedule.entries.sort_by_key(|entry| entry.id);
             for (read, drawn) in read.schedule.entries.into_iter().zip(round.schedule.entries) {
+                // The file holds no seeds, and the parser fills in a shape where none was drawn.
                 assert_eq!(
                     Entry { seed: drawn.seed, shape: drawn.shape.and(read.shape), ..read },
                     drawn

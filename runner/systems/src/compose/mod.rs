@@ -153,6 +153,7 @@ pub fn outline(file: &str, catalog: Catalog) -> Result<Outline, Failure> {
     let programs = Programs::default();
     let inputs = Inputs::read(file, &[])?;
     let (mut project, resolved) = resolve(&programs, &inputs)?;
+    // Without an engine, the outline does without what the images say.
     let images = engine::check(&programs).map(|_| engine::inspect(&programs, &project));
     let services = configure(&mut project, &resolved, &images.unwrap_or_default(), catalog);
     let kinds = Kinds::choose(&project, &services, &inputs, None).unwrap_or_default();

@@ -102,6 +102,7 @@ fn serve(folder: &Path, load: LoadSystem) -> io::Result<()> {
         nodes: OnceLock::default(),
         is_closed: AtomicBool::default(),
     };
+    // The threads of the calls borrow the agent until the process ends.
     let agent: &'static Agent = Box::leak(Box::new(agent));
 
     loop {

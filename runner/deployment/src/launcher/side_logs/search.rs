@@ -114,6 +114,7 @@ impl FileSearch {
         for log_path in own.map(PathBuf::from).chain(self.log_paths.clone()) {
             self.pids.extend(last_value(&process.join("status"), "NSpid:"));
             let log_path = fs::read_link(process.join("cwd"))?.join(log_path);
+            // Reach the folder through the root of the process, whose mounts may differ from those here.
             let mut folder = process.join("root");
             folder.extend(log_path.parent().into_iter().flatten().skip(1));
             if self.folders.len() < HELD_LIMIT

@@ -85,6 +85,7 @@ impl SockDiag {
                 ParsedReply::NoSocket => return Ok(None),
                 ParsedReply::Socket(socket) => socket,
             };
+            // If the connection is gone, the kernel may answer with a socket that listens at `local`.
             let has_same_ends = socket.ends == [SocketAddr::from(local), SocketAddr::from(remote)];
             let is_held = socket.inode != 0;
             return Ok((has_same_ends && is_held).then_some(socket.inode));

@@ -146,6 +146,7 @@ impl Spelling {
     fn step(self, operation: &KvOperation) -> SpelledOperation {
         let Self { is_range, prev_kv, .. } = self;
         let key = operation.key().as_bytes().to_vec();
+        // The key with a zero byte appended is the next possible key, so the range holds only this one.
         let range_end = if is_range { [&key[..], &[0]].concat() } else { Vec::new() };
         let put = |value: i64| SpelledOperation {
             put: Some(Put { key: key.clone(), value: text(value), prev_kv }),

@@ -315,6 +315,7 @@ async fn an_effect_is_tried_again_only_after_what_certainly_did_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn refusals_alone_are_a_failure_and_a_read_is_asked_again_after_anything() {
+    // More refusals than the client can use up before its deadline.
     let refused = vec![Line::Word("etcdserver: too many requests"); 40];
     assert_eq!(members(ONE, 2, &refused).ends(&write()).await, "fail overloaded");
 

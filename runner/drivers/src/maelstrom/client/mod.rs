@@ -72,6 +72,7 @@ impl MaelstromClient {
         body["msg_id"] = json!(message_id);
         match timeout_at(end, connection.ask(&body, message_id)).await {
             Ok(Ok(body)) => {
+                // Only a connection that has answered is kept. After an error the next request opens a new one.
                 self.connection = Some(connection);
                 Ok(body)
             }

@@ -145,6 +145,8 @@ async fn neighbours_are_told_first_and_an_error_keeps_its_class() {
     assert_eq!(
         ends,
         [
+            // One result for each invocation. The read is answered with `value` instead of `messages`, and
+            // this workload has no `add`.
             Ok(json!(3)),
             Err((Indefinite, "crash")),
             Err((Definite, "temporarily-unavailable")),

@@ -149,6 +149,7 @@ impl PostgresClient {
         invocation: &Invocation,
         end: Instant,
     ) -> Result<Value, ClientError> {
+        // Only the operation that asks for the offered requests has no key.
         let Some(table) = &invocation.key else { return Ok(objects::offer()) };
         let time_left = || end.saturating_duration_since(Instant::now());
         let writes = invocation.f == api::REQUEST;

@@ -34,6 +34,7 @@ impl OpenWatch {
 
     /// Waits for a response, and returns a batch of all responses that have arrived by then.
     pub(super) async fn next(&mut self, limit: Duration) -> Result<WatchBatch, AttemptError> {
+        // So far the watch has covered only the revisions before `from`.
         let mut batch = WatchBatch { through: self.from.saturating_sub(1), changes: Vec::new() };
         for count in 0..RESPONSES_MAX {
             // After the first response, take only those that have already arrived.

@@ -338,6 +338,7 @@ fn fault_counts(Outcome { facts, actions, simulated, .. }: &Outcome) -> Vec<(&'s
 
 fn event_counts(facts: &Facts) -> Vec<(&'static str, u64)> {
     vec![
+        // The first leader is no change.
         ("changes of leader", facts.terms_led.saturating_sub(1)),
         ("crashes", facts.crashes),
         ("writes lost in crashes", facts.batches_lost),

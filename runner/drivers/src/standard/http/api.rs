@@ -164,6 +164,7 @@ impl Kind {
         let parse = |key, keys| Endpoint::parse(key, keys, &kept_names, settings, protos);
 
         let mut reads = Vec::new();
+        // `read` is either one request, or a table with a request for each part of the state.
         if read.children.iter().any(|part| part.get("method").is_some()) {
             for part in &read.children {
                 reads.push((Some(part.name.clone()), parse(part, READ_KEYS)?));
@@ -204,6 +205,7 @@ impl Kind {
             connection.reopen_if_closed(connector).await?;
             let id = call.id.successor();
             match (endpoint.read(connection, &Call { id: &id, ..*call }, &fields).await?, field) {
+                // A missing part is left out. If all parts are missing, the state stays null.
                 (Reply::Missing, _) => {}
                 (Reply::Done(part), Some(field)) => state[field] = part,
                 (reply, _) => return Ok(reply),

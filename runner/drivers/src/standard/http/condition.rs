@@ -180,6 +180,7 @@ fn comparison(
     if let Some(message) = message {
         let target = Target::find(message, &at).map_err(|why| table.wrong(&why))?;
         value = target.normalize(&value).map_err(|why| equals.wrong(&why))?;
+        // A field that has its default value may be left out of the message.
         if target.default_value().as_ref() == Some(&value) {
             return Ok(Some((at, Expected::Unset(Some(value)))));
         }

@@ -112,6 +112,7 @@ fn is_error(name: &str, value: &Value, is_marker: bool) -> bool {
     match value {
         Value::Bool(false) => FLAGS.contains(&name),
         Value::Number(_) if STATUSES.contains(&name) => {
+            // 0 is success by common convention, and 200 to 299 are the successes of HTTP.
             !matches!(value.as_i64(), Some(0 | 200..300))
         }
         Value::String(text) if STATUSES.contains(&name) || name == "result" => {

@@ -48,6 +48,7 @@ impl RoleQuery {
         }
         let term = table.get("term").map(|key| condition::place(key, message.as_ref()));
         let id = RequestId::of_new_client();
+        // Build the request once, so that a mistake in the file shows before the run.
         template
             .build(&|name| id.get(name), None, Duration::ZERO)
             .map_err(|why| table.wrong(&why))?;

@@ -74,6 +74,7 @@ impl Versions {
         answer: &ServerAnswer,
     ) -> Result<(), ClientError> {
         let value = results::of_value(read.workload, read.f, value).unwrap_or_default();
+        // A missing key has no version.
         if value.is_null() {
             return Ok(());
         }

@@ -313,6 +313,7 @@ impl Commands {
         if let Some(known) = self.servers.lock().spellings.get(&session.address) {
             return Ok(spellings::respell(usual, known));
         }
+        // The first operation at a server only learns which commands it has, and is sent as usual.
         let known = spellings::fetch_known(&mut session.connection).await?;
         self.servers.lock().spellings.insert(session.address, known);
         Ok(usual)
@@ -441,6 +442,7 @@ fn operation(call: &Call<'_>) -> Option<Command> {
         }
         (_, "enqueue") => command(&["RPUSH", key, value]),
         (_, "dequeue") => command(&["LPOP", key]),
+        // With a count that no list reaches, `LPOP` takes all elements.
         (_, "drain") => command(&["LPOP", key, &i32::MAX.to_string()]),
         _ => return None,
     })

@@ -63,6 +63,7 @@ fn kinds(usages: &[Usage]) -> Value {
     for (group, weight, creators) in KINDS {
         let mut requests = Map::new();
         for usage in of_group(group) {
+            // The commands that create an object are drawn twice as often.
             let weight = if creators.contains(&usage.name.as_str()) { 2 } else { 1 };
             requests.insert(usage.name.clone(), usage.request(weight, random));
         }

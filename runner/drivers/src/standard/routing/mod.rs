@@ -356,6 +356,7 @@ impl<T: Transport> RoutingClient<T> {
         loop {
             asked.push(node);
             let reply = match self.ask(node, call, end).await {
+                // The operation may have taken effect. Only a harmless one can be sent again.
                 Reply::UnknownRedirect { to } if call.is_harmless() => {
                     Reply::Redirect { to, is_key_moving: false }
                 }

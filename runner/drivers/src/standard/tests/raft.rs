@@ -63,6 +63,7 @@ fn the_names_of_the_paper_are_found_in_any_spelling() {
     let layout = layout_of(PROTO, "").unwrap();
     for (field, source) in &layout.reading.fields {
         let is_recognized = matches!(source, FieldSource::Recognized { .. });
+        // An entry of `PROTO` has no index.
         assert_eq!(is_recognized, *field != RaftField::Index, "{field:?}: {source:?}");
     }
 
@@ -70,6 +71,7 @@ fn the_names_of_the_paper_are_found_in_any_spelling() {
     let types =
         [vote.term, vote.last_log_index, vote.last_log_term].map(|field| field.unwrap().integer);
     assert_eq!(types, [Integer::Bits64, Integer::Zigzag, Integer::Bits32]);
+    // A path lists the numbers of fields in `PROTO`.
     assert_eq!(append.prev_log_index.unwrap().path, [2]);
     assert_eq!(append.entry.unwrap().command, [[2], [4]], "`is_applied` is a note of the node");
     assert_eq!(append.leader_id, None, "the message has no such field");

@@ -88,7 +88,11 @@ async fn what_a_replica_has_seen_does_not_count() {
     let master = Server::redis(&[("GET", "$1\r\n2"), ("EVAL", ":1")]);
     let servers = [replica, Server::redis(&[]), master];
     let mut client = client(PLAIN, "kv", &servers);
-    assert_eq!(client.perform("read", "k", Value::Null).await, "ok 2");
+    assert_eq!(
+        client.perform("read", "k", Value::Null).await,
+        "ok 2",
+        "the value is that of the master, not the 1 of the replica"
+    );
     assert_eq!(client.perform("cas", "k", json!([2, 3])).await, "ok [2,3]");
     assert_eq!(client.client.node(), Some(NodeId(3)));
 }

@@ -44,6 +44,7 @@ impl Identity {
 
 #[tokio::test]
 async fn a_client_is_served_or_learns_the_cause() {
+    // The number is the year in which the certificate expires.
     let node = Identity::new("n1", 4000);
     let other = Identity::new("db.test", 4000);
     let expired = Identity::new("n1", 2000);

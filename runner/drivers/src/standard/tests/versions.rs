@@ -27,6 +27,8 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
     let _client_of_next_run = TestClient::new(&system, "kv", &[]);
 
     let without_tag = answer(1, 9, "done").replace("etag", "other");
+    // Each row is a `cas` from 1 to 2, and the rows build on each other. `sent` is the version in its write,
+    // or `None` if only the read is sent.
     for (case, answer, expected, sent) in [
         ("only the last run read it", answer(7, 3, "done"), "fail conflict", None),
         ("the server closes", answer(1, 4, "done").replace("content-", "x-"), "ok", Some(4)),

@@ -41,7 +41,11 @@ fn drawn_faults_keep_the_budget_of_each_chosen_kind() {
 
     let plan = drawn(&[], 1).unwrap();
     let note = "db: n1 n2 n3 · store: n4 n5 n6 n7 n8 (no clients) · proxy: n9";
-    assert_eq!((plan.names_note().unwrap().as_str(), plan.clients.pinned_readers), (note, 4));
+    assert_eq!(
+        (plan.names_note().unwrap().as_str(), plan.clients.pinned_readers),
+        (note, 4),
+        "only the three `db` nodes and the proxy serve clients"
+    );
     assert_eq!(serde_json::from_str::<Plan>(&serde_json::to_string(&plan).unwrap()).unwrap(), plan);
 
     assert!(drawn(&["stor"], 1).unwrap_err().contains("unknown kind `stor`"));

@@ -72,6 +72,7 @@ pub(super) async fn call(
     let call: EncodedCall = request.extensions_mut().remove().ok_or("the call has no message")?;
     let uri = format!("{origin}{}", request.uri());
     *request.uri_mut() = uri.parse().map_err(|_| "no valid host")?;
+    // In `grpc-timeout`, `m` stands for milliseconds.
     let timeout = format!("{}m", call.limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
     let timeout = HeaderValue::from_str(&timeout).map_err(|error| error.to_string())?;
     request.headers_mut().entry("grpc-timeout").or_insert(timeout);

@@ -153,6 +153,7 @@ mod tests {
         let proto3 = message("syntax = 'proto3'; message M { int32 term = 1; int32 Term = 2; }");
         assert_eq!(
             json::encode(&proto3, &json!({"term": 5, "Term": 6})).unwrap(),
+            // Each field is a tag, which is 8 times its number here, and then its value.
             [8, 5, 16, 6],
             "fields 1 and 2 each get their own value"
         );
