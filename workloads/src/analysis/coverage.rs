@@ -136,6 +136,7 @@ fn concurrency(operations: &[Operation]) -> Concurrency {
     let mut count = 0_u64;
     for spans in by_key.values_mut() {
         spans.sort_unstable();
+        // The end times of the operations that are still open.
         let mut open: Vec<u64> = Vec::new();
         for &(start, end) in spans.iter() {
             open.retain(|&end| end >= start);

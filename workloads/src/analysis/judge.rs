@@ -60,6 +60,7 @@ fn with_final_reads(history: &History) -> Option<History> {
         |operation: &Operation| operation.f == "read" && answer_and_end(operation).is_some();
     let reads = operations.iter().filter(|operation| is_answered_read(operation));
     let last_read_start = reads.map(|read| read.start).max()?;
+    // A read that began before the last change had ended cannot be final.
     if last_read_start <= last_change_end {
         return None;
     }

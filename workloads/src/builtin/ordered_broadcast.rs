@@ -92,6 +92,7 @@ impl Workload for OrderedBroadcast {
     ) -> Result<Examination, DecodeError> {
         let mut delivered = 0;
         let mut examination = judge_whole_or_excerpt(history, |is_excerpt| {
+            // This closure may run a second time, and must not count the messages twice.
             delivered = 0;
             judge_keys(history, options, |initial, operations| {
                 let set_verdict =
@@ -169,6 +170,7 @@ fn violations(
 
     if let Some(disagreement) = first_disagreement(reads) {
         let has_loss = of_set.iter().any(is_loss);
+        // Beside another violation, a disagreement counts only if that violation does not explain it.
         let is_alone = is_excerpt || (found.is_empty() && of_set.is_empty());
         if is_alone
             || have_opposite_orders(reads)
@@ -216,6 +218,7 @@ fn disagree_on_the_rest(
         operations.iter().filter(|operation| operation.f == "broadcast" && !failed(operation));
     let mut sound = HashSet::<&Value>::from_iter(initial.as_array().into_iter().flatten());
     sound.extend(broadcasts.map(|broadcast| &broadcast.input));
+    // After a loss, only the messages that every final read shows are compared.
     for (_, messages) in reads.iter().filter(|(read, _)| has_loss && read.input == FINAL) {
         sound = messages.iter().filter(|message| sound.contains(message)).collect();
     }
@@ -277,6 +280,7 @@ fn repetition(
 
     let position = messages.iter().position(|message| {
         let Some(datum) = Datum::from_json(message) else { return false };
+        // A message that was never broadcast is no repetition. The check as a set reports it.
         let Some(left) = copies.get_mut(&datum) else { return false };
         *left -= 1;
         *left < 0

@@ -128,6 +128,7 @@ impl Generator for ModelGenerator {
         let random = self.streams.of(caller.worker);
         let key = self.keys.draw(random);
         self.keys.count_operation(&key);
+        // A client that only reads draws from all operations if the model has no reads.
         let reads = Vec::from_iter(self.rows.iter().filter(|row| caller.reads_only && row.is_read));
         let row = if reads.is_empty() { draw(&self.rows, random) } else { *draw(&reads, random) };
         let latest = self.latest.entry(key.clone()).or_default();

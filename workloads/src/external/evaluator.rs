@@ -309,6 +309,7 @@ impl Evaluator {
                     ));
                 }
             }
+            // A request may hold fewer steps than the batch.
             rest = &rest[count..];
         }
     }

@@ -79,6 +79,7 @@ impl ModelProcess {
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
             let _ = report.send(command.spawn());
             drop(command);
+            // Nothing is ever sent, so this returns when `owner` is dropped.
             let _ = dropped.recv();
         })?;
 
@@ -128,6 +129,7 @@ impl ModelProcess {
             if !request.is_empty() {
                 request = match self.stdin.write(request) {
                     Ok(count) => &request[count..],
+                    // The program has closed its input. Stop writing, and read on to learn what happened.
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe => &[],
                     // The pipe does not block, so try again after the wait.
                     Err(_) => request,

@@ -40,6 +40,7 @@ fn a_lost_message_is_missed_when_it_is_passed_over() {
         (dequeue("null"), Info("dequeue", "null"), Ok("drain", "null", "[]"));
     let abandon = |item| Ok("abandon", "null", item);
 
+    // `expected` holds the line of the last right operation and that of the first wrong one.
     for (workload, lines, expected, why) in [
         ("queue", &[one, empty, empty, drain][..], (0, 1), "the queue was empty"),
         ("queue", &[one, two, dequeue("2"), empty, drain], (0, 2), "a newer message came out"),
@@ -181,6 +182,7 @@ fn the_window_of_a_rule_ends_with_the_first_answer_that_breaks_it() {
     let [one, two, three] = ["1", "2", "3"].map(|message| Info("broadcast", message));
     let topic = [one, two, three, read("[1,2]"), read("[2,1]"), read("[1,2,3]")];
 
+    // `expected` holds the line of the last right operation and that of the first wrong one.
     for (workload, lines, expected, why) in [
         ("bank", &[right, right, short, short, right][..], (1, 2), "line 1 had the right total"),
         ("lock", &lock, (2, 3), "both reads revive the token"),

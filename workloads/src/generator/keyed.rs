@@ -317,6 +317,7 @@ mod tests {
         for _ in 0..count {
             let caller = caller(usize::try_from(draw.below(4)).expect("small"));
             let invocation = generator.next(&caller);
+            // One operation in ten has an unknown outcome, and one in ten fails.
             let completion = match (draw.below(10), invocation.f) {
                 (0, _) => Completion::Info { error: "timeout".to_owned() },
                 (1, "cas") => Completion::Fail { error: MISMATCH.to_owned() },

@@ -120,6 +120,7 @@ impl<G: Generator> Generator for Opening<G> {
 
         let is_change = matches!(completion, Completion::Ok(_))
             && !Properties::DEFAULT.reads.contains(&invocation.f);
+        // A mismatch is a regular answer, and does not show that the worker is failing.
         let is_error = match completion {
             Completion::Ok(_) => false,
             Completion::Fail { error } | Completion::Info { error } => error != MISMATCH,
@@ -142,6 +143,7 @@ impl<G: Generator> Generator for Opening<G> {
                 }
                 return;
             }
+            // This was the last change to wait for, and its worker plays the next attempt.
             OpeningState::Waiting(1) if is_change => {
                 self.attempts += 1;
                 self.state = OpeningState::Playing { worker: caller.worker, answers: Vec::new() };

@@ -73,6 +73,7 @@ impl RestingKeys {
         }
 
         self.changes_since_inquiry += 1;
+        // The gap grows with the square of the changes since the last inquiry, so ever fewer writes are diverted.
         self.gap = SHORTEST_GAP + (self.changes_since_inquiry / GAP_UNIT).pow(2);
         if !self.changeable.is_empty() && self.draw.below(SECOND_CHANGE_ONE_IN) == 0 {
             let place = self.draw.below(self.changeable.len() as u64) as usize;

@@ -329,6 +329,7 @@ fn operations_are_drawn_from_the_first_line() {
                 latest += 1;
                 assert_eq!((drawn.value, reads_only), (json!({"id": latest}), false));
             }
+            // `$recent` is one of the last 8 numbers.
             "get" => assert!(latest - drawn.value.as_u64().unwrap() < 8),
             _ => assert_eq!(drawn.value, Value::Null),
         }

@@ -110,12 +110,14 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
     }
 
     let mut networks: BTreeMap<_, _> = entries(&keys["networks"]).map(attachment).collect();
+    // As in Compose, a service that says nothing about networks joins `default`.
     if mode.is_none() && networks.is_empty() {
         networks.insert("default".into(), Attachment::default());
     }
 
     check_volumes_from(name, keys, project)?;
     let replicas = [&keys["scale"], &keys["deploy"]["replicas"]].into_iter().find_map(text);
+    // Compose names an image that it builds after the project and the service. Compose 1 joins them by `_`.
     let separator = if project.compose.is_legacy { '_' } else { '-' };
     Ok(Service {
         replicas: replicas.and_then(|count| count.parse().ok()).unwrap_or(1),

@@ -22,6 +22,7 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
         let variable_values =
             variables.iter().filter(|(name, _)| *name == variable).map(|(_, value)| value);
         for value in variable_values.chain(inherited.get(&variable)).chain(&file_content) {
+            // Everything under `secrets` is confidential, whatever its name.
             let is_confidential = true;
             finder.add(name, value, is_confidential);
         }
@@ -142,6 +143,7 @@ fn parse_variables(mut text: &str) -> Vec<(String, String)> {
             let value = value.trim_start();
             let without_comment = value.split(" #").next().unwrap_or_default();
             let value_start = line.len() - value.len();
+            // A value in quotes may go on beyond this line, so it is read from the whole text.
             let value = match unquote(&text[value_start..]) {
                 Some((value, after_quote)) => {
                     (_, rest) = after_quote.split_once('\n').unwrap_or_default();

@@ -65,6 +65,7 @@ pub(super) fn create(
                 built_in_name = Some(name);
                 adapter = Some(found);
             }
+            // No built-in client fits, but programs or templates can do the work without a client.
             Err(_) if has_programs || has_templates(&project) => client = ClientKind::Unused,
             Err(failure) => return Err(with_driver_hint(failure, &project)),
         }
@@ -246,6 +247,7 @@ fn describe(
     client: ClientKind,
 ) -> Result<DescribedSystem, Failure> {
     if inputs.keys.has_serving_kind() {
+        // Another kind of node serves the clients, so the main kind needs no port for them.
         inputs.keys.set_default("ports", json!({}));
     } else if let Some(port) = port {
         inputs.keys.set_default("ports", json!({ "client": port }));

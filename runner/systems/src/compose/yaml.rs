@@ -62,6 +62,7 @@ impl<'a> Reader<'a> {
             return Err(format!("line {line}: too many values, or too deeply nested"));
         }
 
+        // Only a scalar without quotes or a tag can be something other than a string.
         let (value, anchor) = match event {
             Event::Scalar(text, ScalarStyle::Plain, anchor, None) => (plain(&text), anchor),
             Event::Scalar(text, _, anchor, _) => (text.into_owned().into(), anchor),

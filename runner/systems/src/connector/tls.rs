@@ -142,6 +142,7 @@ impl ServerCertVerifier for Verifier {
             verified => verified?,
         }
 
+        // If none of the hosts fits, `name` must, and the error then speaks of `name`.
         let mut hosts = self.hosts.iter().flat_map(|host| ServerName::try_from(host.as_str()));
         if !hosts.any(|host| verify_server_name(&parsed, &host).is_ok()) {
             verify_server_name(&parsed, name)?;

@@ -139,6 +139,7 @@ impl Command {
                 ["/bin/sh", "-c", line].map(str::to_owned).into()
             }
             Self::Line(line) => {
+                // A line that uses `$@` has chosen the place of the further words itself.
                 let end = if line.contains("$@") { "" } else { " \"$@\"" };
                 let line = format!("{}{end}", line.trim_end());
                 // The word after the line becomes `$0`, so that `more` becomes `$@`.

@@ -249,6 +249,7 @@ pub fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
     let mut consumed = 0;
     for (brace, _) in text.match_indices('{') {
+        // A brace before `consumed` lies inside the previous placeholder.
         if brace >= consumed
             && let Some((piece, length)) = placeholder(&text[brace..])
         {

@@ -139,6 +139,7 @@ impl Values {
                     format!("{{{}}}", self.get(name).as_deref().unwrap_or(name))
                 }
                 Piece::List(list) => {
+                    // Without a separator, each item gets a line of its own, indented like the first.
                     let new_line =
                         format!("\n{}", template::indentation(&filled).unwrap_or_default());
                     self.items(list).join(list.separator.unwrap_or(&new_line))

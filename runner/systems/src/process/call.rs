@@ -46,6 +46,7 @@ pub fn run_with_input(
     let stdin = match input {
         Some(input) => {
             let (reader, mut writer) = io::pipe()?;
+            // A thread writes the input, because a write to a full pipe would block beyond the time limit.
             std::thread::Builder::new()
                 .name("input".to_owned())
                 .spawn(move || writer.write_all(&input))?;

@@ -137,6 +137,7 @@ impl<'a> SetOperations<'a> {
                     let Some((answer, _)) = answer_and_end(operation) else { continue };
                     let shown = match f {
                         "contains" => match (answer, answer.as_u64()) {
+                            // Null says nothing about the element. Besides booleans, 0 and 1 are accepted.
                             (Value::Null, _) => continue,
                             (Value::Bool(found), _) => ReadResult::One(element()?, *found),
                             (_, Some(found @ 0..=1)) => ReadResult::One(element()?, found == 1),

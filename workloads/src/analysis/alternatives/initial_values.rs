@@ -119,6 +119,7 @@ fn of_all_keys(
     case: &InvalidHistory<'_>,
     mut values: BTreeMap<String, Value>,
 ) -> Option<InitialValues> {
+    // An initial value that the header states is not questioned.
     values.retain(|key, _| !case.history.header.initial_values.contains_key(key));
     let first = values.values().next()?;
     if values.values().all(|value| value == first)

@@ -89,6 +89,7 @@ pub fn alternatives(
     // Each assumption that excuses the history comes with the default that it replaces.
     let (mut excuses, mut defaults): (Vec<Assumption>, Vec<DefaultAssumption>) =
         start.into_iter().chain(promise).unzip();
+    // Neither assumption is enough alone, so try the two together.
     if excuses.is_empty() {
         let (both, default) = other_start_and_promise(&case, judgement)?;
         excuses.push(both);
@@ -236,6 +237,7 @@ fn other_initial_values(
         return None;
     }
     let InitialValues { values, decided } = initial_values::find(case, judgement)?;
+    // Keys that are valid one by one may still conflict where a process used several at the same timestamp.
     if case.history.has_equal_times && case.has_keys() && !is_legal_from(case, &values) {
         return None;
     }

@@ -270,6 +270,7 @@ fn sets_may_be_behind_until_the_end() {
     let expected = [&format!("{message}{WHICH}"), &format!("{weaker} (then it is valid)"), strict];
     assert_told("set", &old, &expected);
 
+    // The same history with its last read marked as final, by its input.
     let mut marked = old;
     marked[3].4 = "\"final\"";
     let expected = [&format!("{message}{WHICH}"), &format!("{weaker} (then it is valid)"), strict];
@@ -282,6 +283,7 @@ fn sets_may_be_behind_until_the_end() {
     let mut removed = old.to_vec();
     removed.push(("", 8, 9, "remove", "2", "2"));
     removed.push(("", 10, 11, "read", "null", "[1]"));
+    // There is no hint at `g-set`, which has no removes.
     assert_told("set", &removed, &[&format!("{message}{WHICH}"), strict]);
 
     // The last read still shows the removed element.

@@ -34,6 +34,7 @@ impl Explainer<'_> {
             return Some((vec![advice], vec![writer.index]));
         }
 
+        // The value is unexpected although it has a writer, so that writer began too late.
         if let Some(writer) = peers().find(|peer| self.writes_any(peer, |other| *other == item)) {
             let advice = format!(
                 "{what} shows {value_shown} before {} began, which wrote it. If the system is right, the clocks of the \

@@ -145,6 +145,7 @@ impl Explainer<'_> {
         let has_mistake = !advice.is_empty();
         let (settled, advice) =
             self.explain_until_stable(history, explanation).unwrap_or((violation.clone(), advice));
+        // The counterexample was judged alone. Keep what the check of the whole history said about it.
         let Violation { key, by, exact, .. } = violation;
         *violation = Violation { key: key.take(), by, exact: *exact, ..settled };
         let count = advice.len();
@@ -356,6 +357,7 @@ impl Explainer<'_> {
             }
         }
 
+        // An explanation that names too many failures is not given.
         if failures.len() > MAX_NAMED {
             failures.clear();
         }
@@ -461,6 +463,7 @@ impl Explainer<'_> {
             let before =
                 BlockedOperation { history: case.history, operation: next, peers: peers.collect() };
             let item = (None, from);
+            // The initial value needs no writer, so the chain ends here.
             if before.held_at_first(&item) {
                 break;
             }
@@ -515,6 +518,7 @@ impl Explainer<'_> {
             _ => {}
         }
 
+        // Null means that there was no value, which needs no writer.
         required_values.retain(|(_, value)| !value.is_null());
         required_values
     }

@@ -230,6 +230,7 @@ fn may_be_sum<'a>(read: &Operation, adds: impl Iterator<Item = &'a Operation>) -
 /// Finds the functions whose answers all have an unexpected form. The finding's remainder is the history without
 /// those answers, or `None` if it cannot be judged without them.
 fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
+    // One answer in the usual form shows that the recorder knows the notation of its function.
     let mut has_fitting_answer: BTreeMap<&str, bool> = BTreeMap::new();
     for operation in &history.operations {
         if let Some(fits) = expected.fits(operation) {

@@ -65,6 +65,7 @@ pub fn plant_violations(
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     // The kinds take turns. A kind drops out when no new violation is found for it.
     let mut turns: std::collections::VecDeque<usize> = (0..kinds.len()).collect();
+    // A fixed seed, so that a history always gets the same violations.
     let mut random = Random::new(0, 0);
     let mut planted = Vec::new();
     while let Some(kind) = turns.pop_front() {

@@ -108,6 +108,7 @@ impl Agenda {
     fn watch(&mut self, position: usize, node: NodeId, now: Nanos) {
         let ObjectTracker { objects, rules, nodes, allows_losses, .. } = &self.tracker;
         let object = &objects[position];
+        // An object is guarded once it has a baseline. If losses are allowed, it needs none.
         let is_guarded =
             *allows_losses || object.guarded_since(nodes.len(), &rules[&object.kind]).is_some();
         let is_watched = !is_guarded
@@ -120,6 +121,7 @@ impl Agenda {
         }
         if is_watched && object.written_in.is_some() {
             let calm_time = self.tracker.calm_time(now);
+            // Waiting for as long as the object has been unchanged doubles the interval with each read.
             let still_for = calm_time.saturating_sub(object.calm_at_rest + object.changed_at);
             let time = calm_time + still_for.max(LEAST_WATCH_INTERVAL);
             own.watch_times.insert(position, time);
@@ -226,6 +228,7 @@ impl Agenda {
 
         let is_due = |position: &&usize| {
             let Some(&asked) = own.last_asked.get(position) else { return true };
+            // The interval doubles with the age, but one read falls on the limit. After it, the interval is fixed.
             let age = between(self.tracker.objects[**position].still_since, asked);
             let until_limit = self.limit.checked_sub(age).unwrap_or(self.limit / 8);
             between(asked, now) >= age.min(until_limit).max(LEAST_INTERVAL)

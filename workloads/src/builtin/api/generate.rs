@@ -90,7 +90,9 @@ impl Generator for ApiGenerator {
         match completion {
             // Less can be proved about this object now, so further requests go to others.
             Completion::Info { .. } => return,
+            // A failed request stays at the front, and is sent again.
             Completion::Fail { .. } if object.failures + 1 < ATTEMPTS => object.failures += 1,
+            // The object was never created, so the rest of its script is given up.
             Completion::Fail { .. } if object.steps[0].name == CREATE => return,
             _ => {
                 object.failures = 0;

@@ -143,6 +143,7 @@ async fn perform(
     deadline: Duration,
 ) -> Completion {
     let mut invocation = invocation.clone();
+    // An invocation without a value gets the plainest request of the offer.
     let is_recovery = invocation.f != OFFER && invocation.value.is_null();
     if is_recovery {
         match client.request(&ask_for_offer(), deadline).await.map(|json| Offer::parse(&json)) {

@@ -275,6 +275,7 @@ impl ObjectRecord {
 
     /// Returns where the latest reads differ from a baseline, which the `nodes` have shown.
     pub(super) fn disputes_with_baseline(&self, nodes: usize, rules: &PathRules) -> Vec<Dispute> {
+        // The age of a baseline counts as zero if a fault met the object before the baseline was taken.
         let age_of = |reading: &Reading, age| {
             if self.begun_in == Some(reading.period) { age } else { Duration::ZERO }
         };
@@ -297,9 +298,11 @@ impl ObjectRecord {
     fn disputes_with(&self, baseline: &Answers, age: Duration, rules: &PathRules) -> Vec<Dispute> {
         let mut disputes = Vec::new();
         for reading in self.latest.readings() {
+            // Compare a node with its own earlier reading, or else with the oldest one.
             let own = baseline.readings().find(|before| before.node == reading.node);
             let Some(before) = own.or(baseline.oldest()) else { continue };
             for path in before.differing(reading, rules) {
+                // A path on which the nodes already disagreed has no baseline.
                 if baseline.readings().all(|other| before.agrees_at(&path, other, rules)) {
                     let paths = [path.clone(), path];
                     disputes.push(self.dispute(

@@ -125,6 +125,7 @@ impl ObjectTracker {
             if event.f == REQUEST {
                 self.complete_request(position, &open, event);
                 let is_last = event.kind == Kind::Ok && invocation.value[LAST] == true;
+                // An object gets no further request after one of unknown outcome.
                 return (is_last || event.kind == Kind::Info)
                     .then_some(Progress::Requests(position));
             }
@@ -186,6 +187,7 @@ impl ObjectTracker {
 
         let OpenOperation { invocation, period, newest_shown } = open;
         let object = &self.objects[position];
+        // A read counts only if it began after the last request had ended, and met no fault.
         let Some(rests_since) = object.rests_since.filter(|since| *since <= invocation.time) else {
             return;
         };
@@ -245,6 +247,7 @@ impl ObjectTracker {
         let changing = &rules.self_changing;
         rules.late.retain(|pattern, _| !changing.iter().any(|field| is_within(pattern, field)));
 
+        // What was just learned may show that the baseline of a proof was taken too early. It becomes a doubt.
         let is_hasty = |(_, proof): &(String, Proof)| {
             self.objects[proof.object].kind == object.kind && proof.dispute.is_hasty(rules)
         };
@@ -301,6 +304,7 @@ impl ObjectTracker {
         for (signature, dispute) in disputes {
             let is_doubt = object.is_doubtful(&dispute, rules);
             let is_wanted = match self.proofs.get(&signature) {
+                // One doubt is enough to make the verdict unknown, and a proof makes it needless.
                 _ if is_doubt => self.proofs.is_empty() && self.doubts.is_empty(),
                 Some(proof) => object.requests.len() < proof.requests.len(),
                 None => self.proofs.len() < MAX_SIGNATURES,

@@ -90,6 +90,7 @@ fn fit<'t, 'a>(
     choices.into_iter().find_map(|choice| {
         let (whole, others): (Vec<_>, Vec<_>) =
             transfers.iter().enumerate().partition(|(place, _)| choice & (1 << place) != 0);
+        // Undo the whole transfers. What is left must be one side of another transfer.
         let mut rest = changes.clone();
         for (_, Transfer { from, to, amount, .. }) in &whole {
             *rest.entry(from.clone()).or_default() += amount;

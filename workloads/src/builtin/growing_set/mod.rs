@@ -80,6 +80,7 @@ impl GrowingSet {
                     match shown {
                         Ok(None) => {}
                         Ok(Some(shown)) => {
+                            // A broadcast may deliver a message twice, but a set holds an element once.
                             let repeated = first_repeated(&shown).filter(|_| self == Self::Set);
                             if let Some(element) = repeated {
                                 let element = truncated(element.to_string());
@@ -307,6 +308,7 @@ impl SetHistory<'_> {
             let shown: HashSet<&Datum> = read.shown.iter().collect();
             for AcknowledgedAdd { element, add, end } in &acknowledged {
                 let start = read.operation.start;
+                // Equal times alone do not order the two, so `had_added` decides that case.
                 let was_added_before =
                     *end < start || (*end == start && self.had_added(element, read));
                 if was_added_before && !shown.contains(element) {
@@ -342,6 +344,7 @@ impl SetHistory<'_> {
         let shown_by =
             on_node().rfind(|read| read.shown.contains(element)).map(|read| read.operation);
 
+        // The lag of a read is the time since the end of the oldest add that it lacks.
         let lag = |read: &SetRead<'_>| {
             let shown: HashSet<&Datum> = read.shown.iter().collect();
             let oldest =

@@ -15,17 +15,20 @@ fn what_was_acknowledged_is_there_at_the_end() {
         Ok("read", "\"final\"", "[4,1]"),
         Ok("read", "\"final\"", "[1,2,4]"),
     ];
+    // Only 1 and 4 were acknowledged. The add of 2 has an unknown outcome, so a read may show it or not.
     let right = "valid: 2 acknowledged elements, none missing from 2 final reads []";
     assert_eq!(judge("g-set", &stale), right);
 
     let mut lost = stale.to_vec();
     lost.push(Ok("read", "\"final\"", "[4]"));
+    // Each operation is two events, so the ninth has the index 16.
     let said = "invalid: 1 is lost: acknowledged, but missing at the end [0, 16] \
                 c0 on n1 added 1 and the add was acknowledged; the final read of c8 on n1 \
                 does not show it.";
     assert_eq!(judge("g-set", &lost), said);
 
     let unread = "unknown: no final read was answered, so lost elements cannot be detected []";
+    // The first six operations are those before the final reads.
     assert_eq!(judge("g-set", &stale[..6]), unread);
 
     let mut silent = stale.to_vec();

@@ -61,6 +61,7 @@ impl Generator for LogGenerator {
         match (invocation.f, answer) {
             ("send", offset) => {
                 let log = self.offsets.entry(invocation.key_text().to_owned()).or_default();
+                // A poll may have returned this offset before the send was acknowledged.
                 log.entry(offset.as_i64().unwrap_or(0)).or_insert(false);
             }
             ("poll", Value::Object(logs)) => {
@@ -84,6 +85,7 @@ impl Generator for LogGenerator {
     /// Polls every log from its start, and from each offset that no poll has returned yet. One poll is not
     /// enough, because it may return just one message.
     fn final_reads(&self) -> Vec<Invocation> {
+        // A poll has one offset for each log, so the offsets of a log go into successive rounds.
         let mut rounds: BTreeMap<usize, Vec<(String, Value)>> = BTreeMap::new();
         for (log, offsets) in &self.offsets {
             let unseen = offsets.iter().filter(|(_, polled)| !**polled).map(|(offset, _)| *offset);

@@ -51,12 +51,14 @@ pub(super) fn judge(
     let sources: Check<'_> = &|log| check_sources(log, isolated);
     if !is_excerpt && let Some(unsent) = first_among(&logs, sources) {
         found.push(unsent);
+        // Take these messages out, so that the other rules do not report them again.
         for log in logs.values_mut() {
             let unsent = log.polled().filter(|placement| !has_source(log, placement, isolated));
             log.remove(&unsent.map(|placement| placement.offset).collect());
         }
     }
 
+    // Each check comes with a way to tolerate its violation, so that later checks do not report its effects.
     let steps: [(Check<'_>, Allow); 6] = [
         (&check_polls, |log| log.allow_disorder()),
         (&|log| check_unique(log, Rule::OffsetReused), |log| log.allow_truncation()),
@@ -291,6 +293,7 @@ fn check_complete(log: &LogOperations<'_>) -> Checked {
 fn check_committed(log: &LogOperations<'_>) -> Checked {
     let contents = contents(log);
     for (offset, list) in &log.listed {
+        // Commits cover everything before them, so only the last skipped message needs a check.
         let Some((_, skipped)) = contents.range(..offset).next_back() else { continue };
         let may_be_committed =
             log.commits.iter().any(|(to, commit)| *to >= skipped.offset && !precedes(list, commit));

@@ -136,6 +136,7 @@ impl<'a> StepReader<'a> {
         let log = self.history.log(&log_name(name));
         let message = log.record_send(sent, by)?;
         let Some(result) = result else { return Ok(()) };
+        // A bare message is acknowledged, but has no offset.
         let (offset, echoed) =
             if result[2] == *sent { (&Value::Null, sent) } else { (&result[2][0], &result[2][1]) };
         match offset.as_i64() {

@@ -87,6 +87,7 @@ pub(super) fn with_commits(
     for read in operations.iter().filter_map(|index| commits.get(index)) {
         found.operations.push(read.reader.index);
         found.sentences.push(format!("{}, so all of it must have committed.", read.text()));
+        // The skipped message belongs to a transaction of which another message was polled.
         if found.rule == Rule::PollSkipped {
             found.rule = Rule::TornTransaction;
             found.message = found.rule.summary().to_owned();

@@ -113,6 +113,7 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
         let token = operation.token_in_force()?;
         let mut sources =
             [Some(token), None].into_iter().filter_map(|token| acquires.get(&(lock, token)));
+        // `all` is also true if the token has no source.
         let precedes_every_source = sources.all(|acquire| precedes(operation.recorded, acquire));
         precedes_every_source.then(|| {
             let sentence =

@@ -81,6 +81,7 @@ pub(super) fn invented_values(operations: &[LockOperation<'_>]) -> HashSet<u64> 
 /// node. Only then can their node have been deposed or cut off.
 fn outdated_answers(operations: &[LockOperation<'_>]) -> HashSet<u64> {
     let mut outdated = HashSet::new();
+    // The node through which the next change was made. The loop runs backwards in time.
     let mut next_change = None;
     for operation in operations.iter().rev().filter(|operation| operation.answer.is_some()) {
         let is_change = match operation.function {

@@ -180,6 +180,7 @@ fn judge_with_leases(
     found.sort_by_key(|violation| violation.operations.iter().max().copied());
     let mut examination = Examination::from(WorkloadVerdict::Invalid(found));
     let invented = folding::invented_values(&operations);
+    // Keep the violations of values that no violation of the lock explains. None explains an invented value.
     values.violations.retain(|value| {
         value.operations.iter().any(|index| invented.contains(index))
             || !all.iter().any(|cause| folding::explains(cause, &value.operations, &operations))

@@ -81,6 +81,7 @@ impl Generator for PredicateGenerator {
         let mut block_index = 0;
         let step_count = 2 + random.below(3);
         for _ in 0..step_count {
+            // Two steps in three stay in the block of the step before, or in the first block.
             let draws_block = random.below(3) == 0;
             if draws_block {
                 block_index = random.below(self.blocks.len() as u64) as usize;

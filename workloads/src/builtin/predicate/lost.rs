@@ -75,6 +75,7 @@ fn turning_point<'a>(
     writer: &Operation,
     misses_change: impl Fn(&(&Operation, &Statement)) -> bool,
 ) -> (Option<&'a Operation>, Option<&'a Operation>) {
+    // The reads are visited from the last one backwards, so the miss that is stored last is the earliest.
     let mut first_miss = None;
     let later =
         table.transactions.iter().rev().take_while(|txn| txn.operation.index > writer.index);

@@ -53,11 +53,13 @@ impl Search<'_> {
     /// Returns cases that cover every version of the absences that are not `chosen` yet, or no case if the promise
     /// holds with some of these versions.
     fn run(&mut self) -> Result<Vec<Case>, Halt> {
+        // No branch is needed if the promise holds with the guesses, or fails without the open absences.
         let Some(guessed) = self.check(OpenAbsences::Guess)? else { return Ok(Vec::new()) };
         if let Some(certain) = self.check(OpenAbsences::LeaveOut)? {
             return Ok(vec![certain]);
         }
 
+        // The anomaly rests on a guess, so try both versions of one absence.
         self.branches += 1;
         let (absence, guess) = self.suspect(&guessed).ok_or(Halt::Steps)?;
         if self.branches > BRANCH_LIMIT {

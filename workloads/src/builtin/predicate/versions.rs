@@ -105,6 +105,7 @@ impl<'a> Versions<'a> {
             for row_access in &self.accesses[txn] {
                 let Some(access) = row_access.resolve(txn, &choose) else { continue };
                 let key = row_access.key;
+                // Each row is a list that grows from `[]` to `[INSERTED]` and then to `[INSERTED, DELETED]`.
                 match access {
                     Access::Insert => lists.write(key, INSERTED),
                     Access::Delete => lists.read_list(key, &[INSERTED]).write(key, DELETED),

@@ -140,6 +140,7 @@ pub(super) fn earliest(
     let deadline = |sign: Option<Answer<'_>>| end(sign.map_or(drain, |(by, _)| by));
     let mut gone = Vec::from_iter(missing.iter().map(|position| (*position, sign_of(*position))));
     gone.sort_by_key(|(_, sign)| deadline(*sign));
+    // Pair the messages with the dequeues in order, and take the first message that its dequeue cannot excuse.
     let (_, (position, sign)) = gone.into_iter().enumerate().find(|(excused, (_, sign))| {
         unanswered.get(*excused).is_none_or(|dequeue| dequeue.start > deadline(*sign))
     })?;
@@ -170,6 +171,7 @@ fn violation(
     drain: &Operation,
 ) -> PromiseViolation {
     let name = message.name();
+    // No delivery of a missing message was acknowledged, so the last one was abandoned.
     let abandon = message.deliveries.last().map(|delivery| delivery.by);
     let before = match abandon.map(process_and_node) {
         Some(consumer) => {

@@ -199,6 +199,7 @@ impl Queues {
             }
         }
 
+        // Sort the violations by the time at which each first showed.
         searched.violations.sort_by_cached_key(|violation| {
             match counted.summary(&violation.operations, &violation.sentences) {
                 Some(summary) => Some(summary.evidence.seen_wrong()),

@@ -105,6 +105,8 @@ fn final_reads(history: &History, finals: &[TxnId]) -> BTreeMap<KeyId, Vec<(TxnI
             reads.entry(key).or_default().push((txn, values));
         }
     }
+
+    // A read that is no prefix of the longest list is stored separately.
     for (txn, key, list) in
         history.diverging_reads().filter(|(txn, ..)| finals.binary_search(txn).is_ok())
     {

@@ -46,6 +46,7 @@ fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operati
     let mut writers = Vec::new();
     for (number, ValueRead { reader, key, value }) in (1..).zip(reads) {
         let value = to_json(&value)?;
+        // The outcome is unknown and there is no end, so the writer may have committed at any later time.
         writers.push(Operation {
             index: last_index + number,
             process: Process::Client(last_process + number),
@@ -74,6 +75,7 @@ struct ValueRead<'a> {
 /// Returns the first read of each value that is neither written nor initial. Returns `None` if an operation is not a
 /// transaction.
 fn unwritten_reads(data_type: DataType, history: &History) -> Option<Vec<ValueRead<'_>>> {
+    // The values that need no further writer: first the written ones, then also those already in the result.
     let mut known = HashSet::new();
     let mut reads = Vec::new();
     for operation in &history.operations {

@@ -78,6 +78,7 @@ pub(super) fn transaction(
         Micro::Read(key) => (key, Access::Read(answers.next())),
     });
     let accesses = accesses.collect();
+    // An impossible answer does not show whether the transaction committed.
     let outcome = if impossible.is_some() { Outcome::Info } else { outcome(operation) };
     Ok(Transaction { accesses, outcome, impossible })
 }

@@ -35,6 +35,7 @@ pub(super) fn excerpt(
             removed.extend(written.into_iter().filter(|value| read_in_part.contains(value)));
         }
     }
+    // A value stays if a kept operation wrote it too.
     removed.retain(|value| !written_in_part.contains(value));
     part.operations.retain_mut(|operation| strip(data_type, operation, &removed));
     Some(part)

@@ -51,6 +51,8 @@ pub(super) fn fold_into_loss(
         return;
     }
 
+    // Keep from the first verdict the loss and what no loss can explain, and all else from the second.
+    // Each kind of anomaly is listed once.
     let mut names = HashSet::new();
     let mut kept = Vec::new();
     for judged in [&*verdict, &again] {
@@ -74,6 +76,7 @@ pub(super) fn fold_into_loss(
     (isolation.judgement.violations, isolation.proofs) = kept.into_iter().unzip();
     verdict.summaries.extend(again.summaries);
 
+    // The first violation is the loss. Warn if the others show operations from which writes were stripped.
     let mut shown = isolation.judgement.violations[1..].iter().flat_map(|found| &found.operations);
     if shown.any(|index| find(&rest, *index) != find(history, *index)) {
         let warning =

@@ -37,6 +37,7 @@ pub(super) fn judge(
         judge_from_any_start(workload, history, collect(workload.data_type(), history)?, options)
     };
     let mut verdict = judge(&as_asked)?;
+    // If the order of the steps may matter, a verdict counts only if both orders give it.
     if let Some(as_answered) = &as_answered {
         let asked = verdict;
         verdict = judge(as_answered)?;

@@ -158,6 +158,7 @@ fn register_accesses(operations: &[Operation]) -> Option<RegisterAccesses<'_>> {
                 }
                 Access::Read(None) => {}
                 Access::Read(Some(mut values)) => {
+                    // A read of a register has at most one value, and none if the key was empty.
                     let Some(value) = values.pop() else {
                         empty.insert(key.into_owned());
                         continue;

@@ -117,6 +117,7 @@ fn searched_verdict(
         return Ok(None);
     }
     let found = search(history, options)?;
+    // A search that only had to certify the history does not replace a verdict with unknown.
     let replaces_report = is_ambiguous || found.ruling != Verdict::Unknown;
     Ok(replaces_report.then_some(found))
 }
@@ -202,6 +203,7 @@ fn check_rewritten(
     };
 
     let (mut report, cases) = check_with(Attribution::Unknown, &to_check.levels())?;
+    // A level that holds without the ambiguous reads must still hold under one of the guesses.
     let valid = report.levels.iter().filter(|found| found.ruling == Verdict::Valid);
     let mut unconfirmed: Vec<Level> = valid.map(|found| found.level).collect();
     for guess in

@@ -87,6 +87,7 @@ async fn optimistic(
             StoreStep::Delete(_) => unreachable!("recorded transactions do not delete"),
         }
     }
+    // Only the keys that changed are written.
     after.retain(|key, value| before.get(key) != Some(value));
     let writes = after.into_iter().map(|(key, value)| StoreStep::Write(key, value)).collect();
     store::commit(store, guards, writes).await?;

@@ -78,6 +78,7 @@ impl<'a> Delivery<'a> {
         if until.is_some_and(|until| through < until) {
             return None;
         }
+        // After a compaction, a watch with `until` may begin later than it asked, and its answer says where.
         let from = match answer.get("from") {
             Some(oldest) if until.is_some() => oldest.as_u64()?.max(asked),
             _ => asked,
@@ -185,6 +186,7 @@ impl<'a> WatchHistory<'a> {
 
     /// Returns the broken rules. An excerpt omits most writes, so rule 5 comes last there, and only the first counts.
     fn violations(&mut self, is_excerpt: bool) -> Vec<PromiseViolation> {
+        // After each broken rule, its cause is removed from the history, so that later rules do not report it again.
         let mut found = Vec::new();
         let invented =
             self.deliveries.iter().find_map(|delivery| self.check_sources(delivery).err());
@@ -301,6 +303,7 @@ impl<'a> WatchHistory<'a> {
         let mut sightings = Vec::from_iter(self.sightings());
         sightings.sort_by_key(|sighting| sighting.by.end);
         for sighting in sightings {
+            // The first sighting of this revision, and the first of this write. Both must agree with this one.
             let known = [
                 *log.entry(sighting.revision).or_insert(sighting),
                 *by_write.entry(&sighting.write).or_insert(sighting),

@@ -170,6 +170,7 @@ impl Generator for WatchGenerator {
                     self.idle.insert(caller.worker);
                 }
             }
+            // The changes after the cursor are gone, so the watcher skips to the newest acknowledged write.
             (_, Completion::Fail { error }) if error == COMPACTED => *cursor = self.last_revision,
             _ => {}
         }

@@ -136,6 +136,7 @@ fn fewest_keys<D: Decode>(
             fewer.drain(at..parts.len().min(at + group_size));
             let without = judge_together(keys, &fewer, options)?;
             if without.ruling == Verdict::Invalid {
+                // `at` stays, because the next group has moved into this place.
                 parts = fewer;
                 judgement = without;
             } else {

@@ -113,6 +113,7 @@ fn an_excerpt_keeps_independent_keys_apart() {
     let mut history = history("append", "", &transactions);
     history.operations[0].key = Some("b".into());
     history.operations[1].key = Some("a".into());
+    // The read is the second operation, whose invocation has the index 2.
     let part = by_name("append").expect("a workload").excerpt(&history, &[2].into());
     assert_eq!(part.expect("a violation").operations, history.operations[1..]);
 }

@@ -29,6 +29,7 @@ fn shown(verdict: &TransactionVerdict, history: &History) -> String {
 
 #[test]
 fn both_readers_agree() {
+    // How many files were invalid, valid, or left to the general reader.
     let mut verdicts = [0; 3];
     let mut warned = 0;
     for seed in 0..400 {
@@ -69,6 +70,7 @@ fn both_readers_agree() {
     }
 
     let [invalid, valid, left] = verdicts;
+    // These loose bounds only show that the 3,200 files reach every case.
     assert!(invalid > 100 && valid > 100 && left < 200 && warned > 10, "{verdicts:?} {warned}");
 }
 

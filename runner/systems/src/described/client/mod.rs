@@ -206,6 +206,7 @@ impl ChildClient {
         }
         loop {
             let outcome = self.send(operation, &request.id, request.is_repeat, deadline).await;
+            // An outcome carries the node that answered, because it may be kept while a later copy fails.
             let outcome = outcome.map(|output| (self.answered, output));
             if let Some(outcome) = self.repeater.record(&mut request, outcome).await {
                 let (node, output) = outcome?;

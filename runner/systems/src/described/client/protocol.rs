@@ -369,10 +369,12 @@ mod tests {
     #[test]
     fn long_reasons_and_lines_are_cut() {
         let mut codes = ErrorCodes::new();
+        // 80 is `SHORTENED_ERROR_LIMIT`.
         assert_eq!(codes.code(&"x".repeat(90)), format!("{}…", "x".repeat(80)));
         assert_eq!(codes.code("E11000"), "E11000");
 
         // Once many codes are known, numbers are masked. Later, all new codes become `other`.
+        // Each table holds 64 codes. These 100 texts fill the exact one, and the 79 below the shortened one.
         let last = (0..100).map(|slot| codes.code(&format!("MOVED {slot}"))).last();
         assert_eq!((last, codes.code("conflict")), (Some("MOVED #"), "conflict"));
         assert_eq!((1..80).map(|length| codes.code(&"y".repeat(length))).last(), Some("other"));

@@ -75,6 +75,7 @@ impl ChildClient {
                 }
             };
 
+            // A process that failed before its first operation is not replaced. Any other is, by the next pass.
             if conversation.asked == 0 {
                 drop(conversation);
                 sleep(PAUSE).await;

@@ -121,6 +121,7 @@ async fn a_client_is_told_whom_to_ask() {
 /// next operation uses a new process that works.
 #[tokio::test]
 async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
+    // More than the longest line that a client may write, which is 1 MiB.
     let huge = "head -c 1100000 /dev/zero | tr '\\0' x";
     for (does, code, told) in [
         (r#"echo hello"#, "client-answer", "it wrote `hello`, which is not JSON; it was asked `{"),
@@ -153,6 +154,7 @@ async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
         let flag = flag.path().join("done");
         let good = answering(&[r#"{"id":2,"type":"ok"}\n"#]);
         let path = flag.display();
+        // The first process creates the flag and misbehaves. Its successor finds the flag and answers well.
         let line = format!(
             "if [ -e {path} ]; then {good}; fi; read init; read q; : > {path}; {does}; read end"
         );

@@ -24,6 +24,7 @@ pub(super) fn parse(text: &str, client: ClientKind) -> Parsed<DeTable<'_>> {
             continue;
         }
         let Key { name, example, .. } = key;
+        // A missing key has no position, so the error points to the end of the file.
         return Err((text.len(), format!("there is no `{name}`; write it like {example}")));
     }
     Ok(table)

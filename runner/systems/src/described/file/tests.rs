@@ -139,8 +139,10 @@ fn the_other_words_say_more() {
         (said.main().survives, said.recovery_limit),
         (ToleratedFailures::Nodes(1), Duration::from_secs(60))
     );
+    // A stated `recovery_limit` is also a claim.
     assert!(said.claims_recovery);
     assert_eq!(said.does_not_survive, ["disk-full"]);
+    // Operations come in a fixed order, and the second `read` is dropped.
     assert_eq!(said.operations, Some(vec!["read", "write", "cas"]));
     assert_eq!((said.workloads, said.crashes), (vec!["register"], vec!["PANIC".to_owned()]));
 }

@@ -135,6 +135,7 @@ impl Lifecycle {
                 || lifecycle.uses("folder")
                 || lifecycle.shares_folder());
         if lifecycle.has_folders {
+            // A node that runs in its own folder would not find a relative path.
             lifecycle.variant.bin = lifecycle.variant.bin.take().map(anchored);
         }
         lifecycle
@@ -429,6 +430,7 @@ impl Lifecycle {
         let system = &self.description.name;
         let here = &self.description.here;
         let found = Account::find(user);
+        // The harness already runs as that user, so there is nothing to switch.
         if found.as_ref().is_some_and(|account| account.uid == nix::unistd::geteuid().as_raw()) {
             return Ok(None);
         }

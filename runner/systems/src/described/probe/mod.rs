@@ -265,6 +265,7 @@ impl ProbeRun {
         rest: &str,
         deadline: Instant,
     ) -> Result<(), String> {
+        // A command that printed several answers was meant to keep running.
         let was_long_lived = self.objects > 1;
         if was_long_lived {
             self.last.lock().set(Err("the probe has ended".to_owned()));
@@ -333,6 +334,7 @@ fn parse(printed: &str) -> Result<ProbeOutput, String> {
         format!("the probe printed {quoted}, expected {{\"role\":\"leader\",\"term\":1}}: {why}")
     };
     let value: Value = serde_json::from_str(printed).map_err(|error| unusable(&error))?;
+    // `unknown` is a valid answer, so the error gives no advice on the format.
     if value["role"] == "unknown" {
         return Err(format!("the probe printed {quoted}"));
     }

@@ -24,7 +24,9 @@ pub(in super::super) fn find(
     let requests = request_keys(settings.table);
     let texts = requests.iter().map(|key| (&key.name, filled(key, &settings.variables)));
     let of_requests = Finder::of_variables(texts);
+    // A text with a placeholder that is no variable is not the value that will be sent.
     all.extend(of_requests.all().iter().filter(|secret| !secret.value.contains(UNKNOWN)).cloned());
+
     let keys = requests.into_iter().chain(settings.table.get("password"));
     let names = keys.filter_map(|key| key.value.as_str()).flat_map(template::names);
     for (name, value) in names.filter_map(|name| typed.get_key_value(name)) {

@@ -63,6 +63,7 @@ impl ProtocolSettings<'_> {
         let authority =
             if verifies { Some(required_path("authority", "authority")?) } else { None };
 
+        // If either of the two keys is given, both are required.
         let identity = match tls.get("certificate").or(tls.get("key")) {
             Some(_) => Some((
                 required_path("certificate", "client_certificate")?,

@@ -114,6 +114,7 @@ impl Repeater {
             Ok(_) if !request.is_repeat && schedule.drops_answer() => {
                 "as if the answer had been lost"
             }
+            // A wrong answer is indefinite too, but a repeat that succeeds would hide it.
             Err(error) if error.class == ErrorClass::Indefinite && error.code != WRONG_ANSWER => {
                 "because the outcome is unknown"
             }

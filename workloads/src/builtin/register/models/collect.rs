@@ -77,6 +77,7 @@ impl<'a> Collected<'a> {
             let name = operation.key.as_deref();
             let key = number(&mut keys, name);
             initials.resize_with(keys.len(), || Datum::from_json(history.header.initial_of(name)));
+            // Keys may have different initial values, but the checker knows each of them as `INITIAL`.
             let mut value_id = |value| match value == initials[key as usize] {
                 true => Numbered::INITIAL,
                 false => Numbered::INITIAL + 1 + number(&mut values, value),

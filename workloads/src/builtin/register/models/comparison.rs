@@ -90,6 +90,7 @@ impl<'a> RegisterHistory<'a> {
                 }
             };
 
+            // A model that holds settles all weaker ones, and a model that is violated settles all stronger ones.
             for &other in Model::ALL {
                 let shares_verdict = match verdict {
                     Verdict::Valid => model.implies(other),

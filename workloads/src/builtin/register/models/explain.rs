@@ -39,6 +39,7 @@ pub(super) fn violation(
 
     let (headline, objection, mut sentences) = match (read, other) {
         (Some(read), Some(other)) => words.contradiction(anomaly, read, other),
+        // A "read" that failed is a refused compare-and-set.
         (Some(read), None) if failed(read) => groundless_refusal(read),
         (Some(read), None) => {
             let is_source = |write: &&Operation| {

@@ -141,6 +141,7 @@ impl Focus {
             if is_shown(place) {
                 texts.push(item.to_string());
             } else if place == 0 || is_shown(place - 1) {
+                // A run of hidden elements gets one ellipsis, at its start.
                 texts.push("…".to_owned());
             }
         }

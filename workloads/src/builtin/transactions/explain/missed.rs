@@ -119,6 +119,7 @@ impl Explainer<'_> {
             && let [old] = read.values[..]
         {
             let source = writes.iter().find(|other| other.key == read.key && other.value == old)?;
+            // Unless its writer had ended first, the value that was read may be the newer one.
             if !self.precedes(source.txn, write.txn) {
                 return None;
             }

@@ -65,6 +65,7 @@ fn for_each_append(search: &Search<'_>, mut visit: impl FnMut(TxnId, KeyId, Valu
 
 /// Returns the keys whose last read lacks an append that was acknowledged before it.
 fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
+    // A list that is never read keeps transaction 0 as its reader, which no append precedes.
     let mut last_reads: Vec<(TxnId, &[ValueId])> = vec![(0, &[]); search.transactions.key_count()];
     for_each_read(search, |key, read| {
         let (last_reader, last_list) = &mut last_reads[key as usize];

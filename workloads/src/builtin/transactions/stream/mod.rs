@@ -99,6 +99,7 @@ impl StreamedTransactions {
 
         let workload =
             Transactions::ALL.into_iter().find(|workload| workload.name() == header.workload)?;
+        // A history with initial values is left to the general reader.
         if !header.initial.is_null() || !header.initial_values.is_empty() {
             return None;
         }
