@@ -107,6 +107,7 @@ impl Node {
                 let sum = self.number();
                 let missing = self.parts().len();
                 self.sums.insert(sum, Sum { client: client(), total: 0, missing });
+                // `seq-kv` may show this node old values until the node has written something itself.
                 let new =
                     json!({"type": "write", "key": format!("{} looks", self.id), "value": sum});
                 vec![self.ask(Asked::Newest(sum), new)]

@@ -112,6 +112,7 @@ impl Node {
                 json!({"type": "init_ok"})
             }
             "topology" => {
+                // Only the workload `broadcast` sends a topology. Its reads have another format.
                 self.broadcast = true;
                 json!({"type": "topology_ok"})
             }

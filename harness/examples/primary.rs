@@ -39,6 +39,7 @@ pub(crate) fn serve(
         let message: Value = serde_json::from_str(&line?)?;
 
         let client = &message["src"];
+        // The name of this node.
         let own = &message["dest"];
         let request = &message["body"];
         let sent = if is_local || own == PRIMARY || request["type"] == "init" {

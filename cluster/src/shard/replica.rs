@@ -259,6 +259,7 @@ impl Replica {
             return Some(Refusal::NotLeader(self.raft.leader()));
         }
         let refusal = self.machine.refusal(request, &mut context.bugs);
+        // A read adds nothing to the log, so neither a backlog nor a pending prepare holds it back.
         if refusal.is_some() || request.is_read() {
             return refusal;
         }

@@ -223,6 +223,7 @@ impl Clients {
         let client = &mut self.clients[number];
         client.attempt += 1;
         let Client { attempt, session, sequence, target, .. } = *client;
+        // A pinned client cannot turn to the leader, so its node forwards the request.
         let forward = client.pinned.is_some();
         let by_lease = self.leases && client.only_reads;
         let request =
@@ -310,6 +311,7 @@ impl Clients {
 
         if let Some(current) = &mut client.current {
             let is_write = !matches!(current.call, Call::Read { .. });
+            // A read changes nothing, so it can be recorded as failed even if its outcome is unknown.
             current.may_have_happened |= may_have_happened && is_write;
             if now + pause >= current.deadline {
                 let kind = if current.may_have_happened { Kind::Info } else { Kind::Fail };

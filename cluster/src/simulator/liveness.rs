@@ -89,6 +89,7 @@ impl World {
     fn break_node(&mut self, id: NodeId, how: u64) {
         let direction = match how {
             0 => {
+                // The downtime does not matter, because a broken node is never started again.
                 self.crash(id, 0);
                 self.nodes[place(id)].broken = true;
                 self.record_fault(|| format!("n{id} stays down"));

@@ -59,6 +59,7 @@ impl Locks {
 
     /// Draws the next command.
     fn action(&mut self) -> Action {
+        // The ids of the leases in use.
         let newest: Vec<u64> = self.renewals.keys().rev().take(LEASES).copied().collect();
         let lease = self.random.one_of(&newest);
         let name = Bytes::from(format!("lock {}", self.random.below(LOCKS)));

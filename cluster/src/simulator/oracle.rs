@@ -342,6 +342,7 @@ impl Oracle {
                 text,
             );
         }
+        // If the truncation reaches into the committed entries, a quorum must still have them on disk.
         if let Some(index) = truncated
             && let Some(known) = self.committed.get(index as usize - 1)
         {

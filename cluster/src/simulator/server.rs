@@ -54,6 +54,7 @@ impl Server {
         applied: Option<&Applied>,
     ) -> Vec<(Request, Reply)> {
         let decided = self.by_index.remove(&index).unwrap_or_default();
+        // If the terms differ, the entry of another leader has taken the index of the proposal.
         let reply = |(proposed_term, tag)| {
             let request = self.take(tag)?;
             let reply = match applied {

@@ -184,6 +184,7 @@ impl World {
     /// Holds an event for a paused node until the node resumes. Returns the event if the node is
     /// not paused.
     fn hold_if_paused(&mut self, event: SimulationEvent) -> Option<SimulationEvent> {
+        // Timer events are not held, because `timer_due` checks for a pause itself.
         let node = match &event {
             SimulationEvent::Deliver(message) => message.to,
             SimulationEvent::DeliverPacket { to: node, .. }

@@ -98,6 +98,7 @@ impl SnapshotHeader {
             return Err(damage("the checksum of its header is wrong"));
         }
 
+        // Format 1 has the same structure, with fewer kinds of records.
         if ![1, FORMAT].contains(&format) {
             let message = format!("it has format {format}; this program reads {FORMAT}");
             return Err(damage(message));

@@ -223,6 +223,7 @@ fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_dur
     let offer = files(&sender_disk, Bugs::NONE).offer_newest().unwrap();
 
     let mut before = 0;
+    // Each attempt loses fewer of its last chunks, so it gets further. A chunk has 64 bytes.
     for withheld in [9, 3, 1] {
         let error = transfer(&sender_disk, &receiver, 64, withheld).unwrap_err();
         assert!(error.to_string().contains("broke off"), "{error}");

@@ -89,6 +89,7 @@ fn a_compacted_log_keeps_what_follows_and_the_vote_and_loses_its_old_segments() 
     disk.crash();
     let (wal, contents, report) = open(&disk, SIZE).unwrap();
     assert_eq!(Some(&contents), states(&batches).last());
+    // The last compaction of `batches` ends at entry 45, and its last vote is in term 2.
     assert_eq!((contents.base, contents.hard_state.term), (at(45, 2), 2));
     assert_eq!(report.segments, left.len() as u64);
     assert_eq!(wal.metrics().segments.load(std::sync::atomic::Ordering::Relaxed), report.segments);

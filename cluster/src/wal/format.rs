@@ -83,6 +83,7 @@ impl Header {
         if &bytes[..8] != MAGIC {
             return Err("the segment header does not start with RAFTWAL".to_owned());
         }
+        // The checksum does not cover the padding after it, so the padding is compared with zeros.
         if crc32c::crc32c(&bytes[..56]) != u32_at(bytes, 56) || bytes[60..] != [0; 4] {
             return Err("the checksum of the segment header is wrong".to_owned());
         }

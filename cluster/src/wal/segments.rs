@@ -382,6 +382,7 @@ impl Segments {
     /// Starts a new segment with space for an item of `size` bytes. If the disk is full, returns
     /// the policy's reaction.
     fn start_segment(&mut self, size: usize) -> io::Result<Option<Reaction>> {
+        // The segment also needs room for its seal, and for a compaction in case the disk fills up.
         let needed =
             (SEGMENT_HEADER_SIZE + RECORD_HEADER_SIZE + size + COMPACTION_SIZE + SEAL_SIZE) as u64;
         let (spare, length) = match self.next_segment.take(needed)? {
@@ -398,6 +399,7 @@ impl Segments {
             size: length,
             ..self.header
         };
+        // A seal says that a successor exists, so the successor is installed first.
         let file = install(&*self.disk, spare, &header)?;
 
         let mut seal = Vec::new();

@@ -272,6 +272,7 @@ fn timer_setting(thread: Thread, registers: &Registers) -> Option<TimerSetting> 
         _ => return None,
     };
     let is_absolute = (flags as i32) & libc::TIMER_ABSTIME != 0;
+    // A relative timer measures elapsed time, which a step of the wall clock does not change.
     let clock = if is_absolute { timer_clock } else { Clock::STEADY };
     Some(TimerSetting { index: 2, unit: NANOSECOND, clock, is_absolute })
 }

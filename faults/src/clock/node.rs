@@ -61,6 +61,7 @@ impl NodeClock {
     /// If the kernel does not let one of the node's processes be skewed. All of them then have the right time.
     pub fn set(&self, skew: Skew) -> io::Result<()> {
         let mut state = self.0.lock();
+        // Without a scanner, no skew is in effect, so a heal has nothing to do.
         if skew == Skew::default() && !state.has_scanner {
             return Ok(());
         }
@@ -120,6 +121,7 @@ fn keep_scanning(shared: &Weak<Mutex<ClockState>>) {
         std::thread::sleep(SEARCH_INTERVAL);
         let Some(shared) = shared.upgrade() else { return };
         let mut state = shared.lock();
+        // A node without processes is scanned on every turn, so that its first process is found early.
         if state.has_processes && last_scan.elapsed() < SCAN_INTERVAL {
             continue;
         }

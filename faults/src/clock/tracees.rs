@@ -166,6 +166,7 @@ impl Tracees {
         let places = self.hold(pid)?;
         let process = Process::open(self.vdso, pid, self.has_drift)?;
         for (thread, place) in &places {
+            // A reading that has begun before the patch will still return the machine's time.
             self.threads.entry(*thread).or_default().is_reading |= process.is_reading_at(*place);
         }
         process.patch(places.into_values()).map(|()| !process.is_patched)

@@ -274,6 +274,7 @@ mod tests {
         assert_eq!(stored.class_options(), json!({"orderly": true}));
         assert_eq!(stored.kind(), Some("db"));
         assert_eq!(stored.load_change().map(|load| load.speedup.get()), Some(10));
+        // The entry begins at 5 ms and lasts 10 ms.
         assert_eq!(
             stored.latest_end(),
             Duration::from_millis(115),

@@ -57,10 +57,12 @@ impl Rivals {
     pub(super) fn hold(&self, vote: HeldVote, watch: &Arc<CallWatch>, active: &Arc<ActiveRule>) {
         let key = (vote.call.term, vote.call.to);
         let mut held = self.held.lock();
+        // A candidate is not its own rival: its new request replaces the one that waits.
         let Some(first) = held.remove(&key).filter(|first| first.call.from != vote.call.from)
         else {
             held.insert(key, vote);
             if held.len() > MAX_HELD {
+                // The keys begin with the term, so this drops a request of the oldest term.
                 held.pop_first();
             }
             return;

@@ -52,6 +52,7 @@ impl MessageRule {
             return Err(format!("`delay_ms` must be [least, most], at most {MAX_DELAY_MS}"));
         }
         let disturbed = self.drop_request + self.drop_reply + self.duplicate;
+        // A constant delay reorders nothing, and messages that are only late do not count as an effect.
         if disturbed == 0.0 && low == high && !self.replay {
             return Err("its `how` has no observable effect".to_owned());
         }

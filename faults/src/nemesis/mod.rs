@@ -415,6 +415,7 @@ impl<'a> Player<'a> {
             .map_or(Load::Nodes(0), |cluster| fault.load(entry, cluster.size, &cluster.budget));
         let is_lost = counts_as_lost(fault);
         let is_outage = load == Load::Outage && !is_skipped;
+        // A fault that was shrunk or skipped counts only with the nodes that it still hits.
         let load = if limit_note.is_some() { resolved.nodes.len() } else { load.nodes() };
         hit.insert(entry.id, resolved.nodes.clone());
 

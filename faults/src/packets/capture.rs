@@ -174,6 +174,7 @@ pub(super) fn packets(mut file: &[u8]) -> Vec<(&'static str, &[u8])> {
         let (block, rest) = file.split_at(word(file, 4) as usize);
         assert_eq!(word(block, block.len() - 4) as usize, block.len());
         if word(block, 0) == PACKET {
+            // A packet block has its interface at byte 8, its captured length at 20 and its data at 28.
             packets.push((
                 INTERFACES[word(block, 8) as usize],
                 &block[28..][..word(block, 20) as usize],

@@ -142,6 +142,7 @@ impl Connections {
             self.tracked.retain(|_, connection| connection.is_established());
         }
         if self.tracked.len() >= MAX_TRACKED {
+            // An earlier connection with the same ports must not be mistaken for this one.
             self.tracked.remove(&key(syn));
             return;
         }

@@ -35,6 +35,8 @@ impl Detours {
         if !packet.is_call() {
             return if self.calls.contains_key(&ends) { to_relay() } else { None };
         }
+        // A SYN crosses its link as usual. Its turned copy is kept until the target accepts. The
+        // relay's own connections take no detour.
         if frame::time_to_live(frame) == Some(RELAY_TTL) {
             self.calls.remove(&ends);
         } else {

@@ -107,6 +107,7 @@ impl Packet {
             return None;
         }
         let segment = self.segment?;
+        // A segment without an ACK is a SYN. Its reset must acknowledge the SYN, which counts as one byte.
         let answer = if self.has(ACK) {
             Segment { sequence: segment.acknowledged, acknowledged: 0, flags: RST }
         } else {

@@ -202,6 +202,7 @@ impl Flow {
                 return interest;
             }
         }
+        // There may be more to read, but other connections get their turn first.
         interest.again = true;
         interest
     }

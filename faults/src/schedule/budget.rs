@@ -109,6 +109,8 @@ impl Budget {
                 Some(node) if !followed.contains(&entry.id) => Group::Node(node),
                 _ => Group::Chain(roots[&entry.id]),
             };
+            // An entry that cannot share its node counts separately. If that exceeds the budget, the
+            // clash is the better explanation.
             let clash = describe_clash(entry, fault, group, &active);
             active.push(Active {
                 entry,

@@ -28,6 +28,7 @@ async fn play(environment: &FakeEnvironment, faults: &[(u64, &str, &str)]) -> Ve
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_node_shrinks_faults_or_has_them_skipped() {
+    // Of five nodes, n2 is dead. That leaves room for the loss of one more.
     let environment = cluster(5, &[2]);
     let faults = [(1, "kill", "one"), (3, "kill", "minority"), (5, "kill", "all")];
     let receipts = play(&environment, &faults).await;

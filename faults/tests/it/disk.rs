@@ -227,6 +227,7 @@ fn a_torn_write_is_cut_between_sectors_or_pages() {
 #[test]
 fn after_a_failed_sync_the_new_bytes_are_in_memory_alone() {
     let mut tree = half_written();
+    // Inode 4 is the file: 20,000 synced bytes of 1, overwritten by 30,000 unsynced bytes of 2.
     assert!(tree.has_news(4));
     tree.fail_sync(4).unwrap();
     assert!(!tree.has_news(4), "it counts as written");

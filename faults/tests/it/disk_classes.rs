@@ -38,6 +38,7 @@ fn asked(stage: &FakeEnvironment) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn each_class_does_what_it_says_and_undoes_it() {
+    // The seed of each disk is that of the entry, 1, XORed with the number of its node.
     let power_loss = "start power-loss 1|tell n1 Slow { ms: 100 }|tell n2 Slow { ms: 100 }|tell n1 Hang|tell n2 Hang|\
          kill n1|kill n2|tell n1 Lose { torn: Sectors, seed: 0 }|tell n2 Lose { torn: Sectors, seed: 3 }|\
          tell n1 Heal|tell n2 Heal|restart n1|restart n2|end power-loss 1";

@@ -152,6 +152,7 @@ async fn delays_reorder_what_is_sent_and_lose_nothing() {
         highest = highest.max(Some(message.clone()));
     }
 
+    // The bound is loose: with random delays, most of the 100 messages are overtaken.
     assert!(overtaken > 30, "{seen:?}");
     assert_eq!(counts.reordered, overtaken, "the receiver saw what was counted");
     seen.sort();

@@ -82,6 +82,8 @@ async fn a_schedule_is_played_as_written() {
         stage.lead(3);
     });
 
+    // The poll at 1202 ms sees the new leader, and the pause follows 40 ms later. In the fake
+    // environment, each action on a process takes 10 ms.
     let golden = "0 n2 leads
   500 start partition 1
   500 hold [1>2 2>1 2>3 3>2]
@@ -217,6 +219,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
         assert_eq!(slow.len() == 1, idle == 0, "{slow:?}");
         let lasted = |receipt: &Receipt| receipt.healed.unwrap().0 - receipt.in_effect.unwrap().0;
         assert!(slow.windows(2).all(|pair| lasted(pair[1]) >= lasted(pair[0])), "{slow:?}");
+        // No repetition outlasts the schedule, whose last fault ends just before 20 s.
         assert!(last.healed.unwrap().0 < 20_000_000_000, "{slow:?}");
 
         let ids: Vec<u64> = played.receipts.iter().map(|receipt| receipt.id).collect();

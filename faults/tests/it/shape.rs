@@ -135,6 +135,7 @@ fn without_a_majority_two_sides_are_equally_large() {
 
 #[test]
 fn isolating_a_majority_costs_what_isolating_the_others_does() {
+    // The arguments are the chosen nodes, all nodes, and the budget.
     assert_eq!(
         PartitionShape::Isolate.load(3, 5, 2),
         2,

@@ -92,6 +92,7 @@ async fn a_handover_lasts_until_the_map_has_changed_and_avoids_its_target() {
 
         let count = |when: &str| receipt.evidence[when]["shards"].as_array().unwrap().len();
         assert_eq!((count("before"), count("after")), (1, shards));
+        // The fake map reports 7 keys for every group.
         assert_eq!(receipt.evidence["keys"], 7);
     }
 }
@@ -107,12 +108,14 @@ async fn a_handover_that_never_ends_is_not_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_partial_partition_cuts_only_the_links_to_the_named_peers() {
+    // In the fake map, the shard is on n1 to n3, and n5 leads the group that keeps the map.
     for (from, peers) in [("replicas", &[2, 3][..]), ("other-nodes", &[4, 5]), ("map", &[5])] {
         let cut = play("partition", "n1", json!({"from": from}), 0).await.receipts.remove(0).cut;
         let outward = cut.iter().filter(|link| link.from == NodeId(1)).map(|link| link.to.0);
         assert_eq!((&Vec::from_iter(outward)[..], cut.len()), (peers, 2 * peers.len()));
     }
 
+    // The leader of the map cannot be cut off from itself. It loses both links to one other node.
     let of_map_leader = play("partition", "n5", json!({"from": "map"}), 0).await;
     assert_eq!(of_map_leader.receipts[0].cut.len(), 2);
 }

@@ -123,6 +123,7 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
     let passed = |from| after[&link(from, 3)].since(&before[&link(from, 3)]);
     // Nothing of n1 has passed, and its late call hangs.
     assert_eq!((passed(1).forwarded_bytes, passed(1).hung), (0, 1), "{:?}", passed(1));
+    // `still here` and `and again` have 19 bytes together.
     assert_eq!(passed(2).forwarded_bytes, 19, "{:?}", passed(2));
 
     let mut got = [0; 4];

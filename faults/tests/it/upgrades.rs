@@ -92,6 +92,7 @@ async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
 
         let (steps, others): (Vec<_>, Vec<_>) =
             played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");
+        // The steps are due at 5, 10 and 15 s. Each must begin before the next is due.
         assert_eq!(
             Vec::from_iter(steps.iter().map(|receipt| receipt.injected.0 / 5_000_000_000)),
             [1, 2, 3]

@@ -145,6 +145,7 @@ impl Steering {
 
     /// Returns `--faults` without what is absent. If all classes are absent, those that would return first are played.
     pub(crate) fn faults(&self) -> Option<String> {
+        // The shortest absence is zero, unless all classes are absent.
         let shortest = *self.absences.values().min()?;
         let classes = self.absences.keys().map(String::as_str);
         let (played, absent): (Vec<&str>, Vec<&str>) =

@@ -173,6 +173,7 @@ impl KeptTrials {
             .any(|trial| !trial.setup.is_own_plan() && !trial.setup.is_like(&Played::kept_state()));
         let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);
         let failing = BTreeSet::from_iter(with_failure.map(|trial| trial.version.clone()));
+        // A version that never showed the failure may have fixed it, so its trials do not count.
         trials.retain(|trial| failing.contains(&trial.version));
         Self {
             failed: failed.clone(),

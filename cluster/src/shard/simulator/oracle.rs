@@ -196,6 +196,7 @@ impl Oracle {
         world: &mut World,
     ) -> Result<(), Broken> {
         let Some((transaction, fate)) = self.operations.get_mut(&number) else { return Ok(()) };
+        // Every replica reports the commit. Only the first report of an entry counts.
         if transaction.is_read() || !self.entries.insert(entry) {
             return Ok(());
         }

@@ -39,6 +39,7 @@ impl Story {
     pub(super) fn leading_to(self, broken: &Broken) -> Vec<Step> {
         let (mut faults, mut commits, mut bugs) = (0, 0, 0);
         let mut kept = Vec::new();
+        // The steps are visited backwards, so the counters keep the last ones of each topic.
         for (time, topic, text) in self.steps.into_iter().rev() {
             let is_kept = match topic {
                 Topic::Attempt(number) => broken.transaction == Some(number),

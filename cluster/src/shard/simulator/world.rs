@@ -259,6 +259,7 @@ impl World {
             host.learn(&self.map);
         }
         host.tick();
+        // The map is replaced as by a compare-and-set: a director with an outdated map changes nothing.
         if self.directors.contains(&id)
             && let Some(next) = host.direct(&self.voters, &BTreeSet::new())
             && next.version == self.map.version + 1

@@ -71,6 +71,7 @@ async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
     write_until(&mut client, &Answer::Done, "first").await;
 
     nodes.kill_all();
+    // Once the limit is set, the node can fill its present segment but cannot create the next.
     nodes.segment_size = 2 * FILE_SIZE_LIMIT;
     nodes.start_all();
     let mut client = nodes.connect(1).await;

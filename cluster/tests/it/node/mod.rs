@@ -68,6 +68,7 @@ async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
 
     let status = nodes.status(leader).await.unwrap();
     assert_eq!((status.id, status.role(), status.members), (leader, Role::Leader, vec![1, 2, 3]));
+    // At least ten entries precede the restart: a no-op, a session and eight changes.
     assert!(status.commit >= 10, "{}", status.commit);
     // The followers alone are a majority, so an entry can commit before the leader has synced it.
     nodes.until(leader, |later| later.durable >= status.commit).await;

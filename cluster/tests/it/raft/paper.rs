@@ -74,6 +74,7 @@ fn section_5_1_a_stale_request_is_refused_with_the_newer_term() {
 #[test]
 fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
     let mut network = Network::new(3, |_| {});
+    // n1 leads term 1 and then term 3, so an answer of term 1 could still be on its way to it.
     network.elect(1);
     network.elect(2);
     network.elect(1);
@@ -127,6 +128,7 @@ fn section_5_2_a_node_votes_once_a_term_and_repeats_itself_when_asked_again() {
 fn section_5_2_a_candidate_that_hears_the_leader_of_its_term_follows_it() {
     let mut network = Network::new(3, |_| {});
     network.timeout(1, Timer::Election);
+    // The first delivery brings the requests for pre-votes, and the second their answers.
     network.deliver_if(|_| true);
     network.deliver_if(|_| true);
     assert_eq!(network.role(1), Role::Candidate);
@@ -422,6 +424,7 @@ fn figure_13_8_the_state_machine_is_reset_to_the_snapshot() {
     let network = figure_13(&[1, 1], 0, 3);
     assert!(restored(&network));
     let applied: Vec<Term> = network.machines[&2].applied.iter().map(|entry| entry.term).collect();
+    // The snapshot holds three entries, of the terms 1, 2 and 2.
     assert_eq!((applied, network.commit(2)), (vec![1, 2, 2], 3));
     let answer = network.sent(2).pop().unwrap();
     assert_eq!(answer.body, Body::AppendAccepted { matched: 3 });
@@ -441,12 +444,14 @@ fn section_7_each_server_takes_snapshots_on_its_own_and_only_of_what_is_committe
     network.settle();
 
     let first = |id| network.machines[&id].core().first();
+    // The snapshot of n2 covers the no-op, `a` and `b`, so its log begins at index 4.
     assert_eq!([first(1), first(2), first(3)], [1, 4, 1], "nobody else compacts, and c stays");
     assert_eq!(network.machines[&2].core().snapshot().unwrap().last.index, 3);
 }
 
 #[test]
 fn section_7_a_snapshot_that_is_older_than_the_state_is_ignored() {
+    // The follower has committed index 4, and the snapshot ends at index 3.
     let network = figure_13(&[1, 2, 2, 3], 4, 3);
     assert_eq!((network.commit(2), network.terms(2)), (4, vec![1, 2, 2, 3]));
     let answer = network.sent(2).pop().unwrap();

@@ -199,6 +199,7 @@ fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
 
     network.propose(1, &["d"]);
     network.settle();
+    // The five entries are the no-op and `a` to `d`.
     assert_eq!((network.role(1), network.commit(1)), (Role::Leader, 5));
 }
 
@@ -324,6 +325,7 @@ fn openraft_898_a_wiped_follower_harms_nobody() {
     network.propose(1, &["c"]);
     network.settle();
     heartbeat(&mut network, 1);
+    // The four entries are the no-op and `a` to `c`.
     assert_eq!((network.role(1), network.commit(1), network.commit(2)), (Role::Leader, 4, 4));
 
     network.elect(2);

@@ -147,6 +147,7 @@ fn a_cluster_that_loses_its_majority_until_all_heals_keeps_the_promise_of_progre
     let crash = |node| Action::Crash { victim: Target::Node(node), down: 3600 * SECOND };
     let plan = short(1, 3);
     let quiet = simulate(&Plan { actions: Some(Vec::new()), ..plan.clone() });
+    // Even without actions, the liveness phase may crash one of the three nodes for good.
     assert_eq!((quiet.violation, quiet.facts.crashes <= 1), (None, true));
 
     let down = Plan { actions: Some(vec![(MS, crash(1)), (MS, crash(2))]), ..plan };

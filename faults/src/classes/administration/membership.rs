@@ -106,6 +106,7 @@ impl Fault for Membership {
             let administration = administration(context)?;
             let mut gone = Vec::new();
             for &node in context.nodes {
+                // The kill may fail because the node has ended by itself when it learned of its removal.
                 let killed = context.environment.kill(node).await.ok();
                 gone.extend(killed.or_else(|| administration.ended_process(node)));
             }

@@ -261,6 +261,7 @@ impl Fault for PowerLoss {
         Box::pin(async move {
             let PowerLossOptions { slow_ms, torn, after_rename_ms, .. } =
                 context.options_or_default()?;
+            // At their usual speed, syncs would leave hardly any unsynced data to lose.
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
 
             let mut seen = SeenAtPowerLoss::default();
@@ -269,6 +270,7 @@ impl Fault for PowerLoss {
                 None => sleep(slow_time(slow_ms, context.entry.seed)).await,
             }
 
+            // From here on nothing becomes durable. The data is dropped only when the processes are dead.
             command_all(context, DiskCommand::Hang).await?;
             seen.switch_power(context, PowerStep::Off).await?;
             seen.killed = kill_together(context).await?;

@@ -133,6 +133,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     } else if leaked > 0 {
         (false, format!("{leaked} bytes crossed links that were held"))
     } else if fewest_holds < 2 {
+        // A link that was held only once has seen a partition, and no flapping.
         (false, format!("a link was held {fewest_holds} times only"))
     } else if held_bytes == 0 && hung == 0 {
         return traffic::idle("nothing tried to cross a held link", evidence);

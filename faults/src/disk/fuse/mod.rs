@@ -245,6 +245,7 @@ pub(crate) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -
             break;
         }
         let next_offset = place as u64 + 1;
+        // The type of a directory entry (`DT_*`) is bits 12 to 15 of the mode.
         let file_type = mode >> 12;
         body.u64(*inode).u64(next_offset).u32(name.len() as u32).u32(file_type);
         body.0.extend(name.as_bytes());

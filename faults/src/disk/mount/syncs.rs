@@ -190,6 +190,7 @@ impl Mount {
         };
 
         handle.plain_syncs = 0;
+        // Any sync may flush direct writes from the cache of the drive, so the range is then not certain.
         if file.has_direct_writes { None } else { pages }
     }
 }

@@ -38,6 +38,7 @@ impl<'a> Fields<'a> {
         let mut fields = Vec::new();
         while !rest.is_empty() {
             let key = take_varint(&mut rest)?;
+            // The low three bits of a key are the wire type, and the others are the number of the field.
             let value = match key & 7 {
                 0 => FieldValue::Number(take_varint(&mut rest)?),
                 1 => FieldValue::Number(take_fixed(&mut rest, 8)?),

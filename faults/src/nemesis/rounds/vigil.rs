@@ -118,8 +118,10 @@ impl Vigil {
         if hold.is_served {
             self.served.insert(receipt.fault.clone());
         } else if hold.is_proof {
+            // The violation is proven, so no further fault needs to be held.
             self.limit = None;
         } else if !self.has_repeated && self.suspect.is_none() {
+            // The silence was too brief to prove anything. The round is repeated once, after a rest.
             let mut suspect = round.clone();
             suspect.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
             self.served.remove(&receipt.fault);

@@ -367,6 +367,8 @@ impl<P: Ports> Switch<P> {
 
     /// Hands a packet to its receiver and counts it. `fate` is recorded only if the packet arrives.
     fn deliver(&mut self, link: Link, packet: &Packet, frame: &[u8], fate: Fate) {
+        // The target has accepted a call that takes a detour. Its half-open connection is reset, and
+        // the caller's SYN goes to the relay instead.
         if let Some(call) = self.detours.accepted_call(packet) {
             self.monitor.leave(link, frame, fate);
             self.connections.reset(packet);

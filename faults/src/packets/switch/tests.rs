@@ -363,6 +363,7 @@ fn a_capture_has_each_packet_once_with_its_fate() {
 
     lab.switch.monitor.capture.take().unwrap().finish().unwrap();
     let bytes = std::fs::read(file.path()).unwrap();
+    // Byte 21 of a packet is the low byte of its source port, which is its number.
     let fates: Vec<_> = packets(&bytes).into_iter().map(|(fate, ip)| (fate, ip[21])).collect();
     assert_eq!(
         fates,
@@ -371,6 +372,8 @@ fn a_capture_has_each_packet_once_with_its_fate() {
 
     // A bucket lasts 10 ms. Each packet has 38 bytes with its headers.
     let buckets = &lab.switch.monitor.traffic.links[&LINK];
+    // At 0 ms, packet 1 arrives and 2 is held. At 100 ms, 2 arrives and 3 is held. At 200 ms, 3 is
+    // dropped. At 210 ms, 4 arrives and 5 is dropped.
     let counts =
         [0, 10, 20, 21].map(|at| (buckets[at].bytes, buckets[at].held, buckets[at].dropped));
     assert_eq!(counts, [(38, 1, 0), (38, 1, 0), (0, 0, 1), (38, 0, 1)]);

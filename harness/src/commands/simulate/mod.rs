@@ -35,6 +35,7 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
     let (document, smallest) = store::simulation::run(&simulation, layers, args.output.quiet)?;
     let exit = Exit::from(document.verdict);
     let text = if args.output.json {
+        // The measured durations are cleared, so that a seed always prints the same document.
         summary::json(&VerdictDocument { seconds: Seconds::default(), ..document })?
     } else {
         let again = repeat_command(&simulation, layers);

@@ -119,6 +119,7 @@ fn stands_alone(folder: &StateFolder, run: &str) -> io::Result<bool> {
     for (path, about) in folder.nodes.walk()? {
         let (path, about) = (folder.nodes.join(path).path(), about?);
         searched_bytes += about.len();
+        // A state that is too large to search might name the old nodes anywhere.
         if searched_bytes > SEARCH_LIMIT_BYTES {
             return Ok(false);
         }

@@ -238,6 +238,7 @@ mod tests {
             format!("{event}\n")
         };
 
+        // The write of key `kN` is invoked at time 2N, and completes at time 2N + 1.
         let text = String::from_iter((0..99).map(line));
         let mut past = Past::new(Some(Properties::DEFAULT));
         text.as_bytes().chunks(50).for_each(|mut part| past.follow(&mut part).unwrap());
@@ -255,7 +256,7 @@ mod tests {
         assert_eq!(
             keys[..RECENT_KEYS],
             ["k30", "k29", "k28", "k27", "k26"],
-            "the key of the open write comes first, and then the latest ones"
+            "the keys that were written last come first"
         );
         assert_eq!(
             at(61).events.len(),

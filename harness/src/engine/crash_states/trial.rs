@@ -220,6 +220,7 @@ impl<'a> Trial<'a> {
         let mut client = self.client()?;
         self.continue_history(expectation);
         let shows_write = self.recover(&mut client)?;
+        // The pause also fails the trial if the server has ended or panicked meanwhile.
         self.pause(Instant::now())?;
 
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };

@@ -307,6 +307,7 @@ impl Inquirer {
                 break;
             } else {
                 turns.push_back(key);
+                // The keys share the pause, so that each is read about once in every `PAUSE`.
                 sleep(PAUSE / turns.len() as u32).await;
             }
         }
@@ -335,6 +336,7 @@ impl Inquirer {
 
         let has_lagging_node = self.watch.as_ref().is_some_and(|watch| watch.lock().has_long_lag);
         let has_lagging_cluster = self.absences.lock().has_long_lag;
+        // A key that was late before and then became right may be only late again, so wait longer.
         if has_lagging_node || has_lagging_cluster {
             self.insist(&mut panel, goal, LONGEST_PATIENCE, &|| true).await?;
         }

@@ -100,6 +100,7 @@ impl RoundSource for Lags {
 impl Lags {
     /// Returns a round with a short absence. The first has no crash, because it is the baseline.
     fn draw_short(&mut self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
+        // `length` is zero until a short absence has shown the rate of writes.
         let is_first = self.length.is_zero();
         let mut absence = match is_first {
             true => CLASSES.iter().find_map(|class| composer.entry(&[*class], None))?,
