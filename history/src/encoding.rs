@@ -133,6 +133,7 @@ impl Preamble {
             if line.is_empty() {
                 continue;
             }
+            // Only one fence can open. A second one would close the block.
             let is_fence = !found.opens_fence && opens_fence(line);
             if !is_fence && !is_comment(line) {
                 break;

@@ -241,6 +241,7 @@ impl Pairing {
         }
 
         *client = match line.kind {
+            // The operation gets no end, because it may still take effect at any later time.
             Kind::Info => ClientState::Retired(operation.index),
             _ => {
                 operation.end = Some(coordinate);

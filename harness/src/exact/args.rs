@@ -172,6 +172,7 @@ fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> 
     let verdict = judging::read_verdict(folder);
     let violations = verdict.iter().flat_map(|verdict| verdict.violations());
     let mut operations = violations.flat_map(|violation| &violation.operations);
+    // The revealing operation is the one that ends where the scene of the violation ends.
     let revealing =
         operations.find(|operation| operation.completed.unwrap_or(operation.invoked) == scene.to);
     Ok(match revealing {

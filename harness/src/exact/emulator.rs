@@ -364,6 +364,7 @@ mod tests {
         fs::write(format!("/proc/self/fd/{}", console.serial.as_raw_fd()), "said open-sesame\r\n")
             .unwrap();
         let mut process = Process(Command::new("sh").args(["-c", script]).spawn().unwrap());
+        // A script that exits must not count as hung on a busy machine.
         let silence =
             if script == "exit" { Duration::from_secs(60) } else { Duration::from_millis(200) };
         let limits = Limits { silence, handover: Duration::ZERO, ..Limits::of(Duration::ZERO) };

@@ -230,6 +230,7 @@ pub(crate) fn stop_summary(folder: &RunFolder, style: &Style) -> Option<String> 
         style.labelled("Data", &format!("{data}, and so on for each node")),
     ];
     for core in &stop.cores {
+        // In the machine the harness runs as `INIT`. The debugger needs its path on the host.
         let is_harness = core.program.as_os_str() == channel::INIT;
         let harness_on_host = if is_harness { std::env::current_exe().ok() } else { None };
         let program = path(harness_on_host.as_ref().unwrap_or(&core.program));

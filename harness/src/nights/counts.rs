@@ -66,6 +66,7 @@ pub(super) fn count_runs<'a>(
     for (&night, occurrences) in journals.iter().zip(&group.nights) {
         let runs = night.runs.iter().filter(|run| run.system == *system);
         let alike = Vec::from_iter(runs.filter(|run| {
+            // The settings that this run has played.
             let own = played(night, run);
             failed_with.iter().any(|failed| own.likeness(failed) != Likeness::Different)
         }));

@@ -132,6 +132,7 @@ fn case(
 
     for row in &summary.failures {
         let occurrences = row.group.latest().iter();
+        // Only the occurrences in runs of this command.
         let own = occurrences.filter(|seen| seen.run.id.combination == runs[0].id.combination);
         let Some(example) = own.clone().next() else { continue };
         let RecordedFailure { failure, proof, promise, .. } = example.recorded;

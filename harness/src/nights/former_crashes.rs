@@ -42,6 +42,7 @@ pub(super) fn objection(
         all
     };
     let nights = journals.iter().map(|night| with_id(night)).filter(|night| !night.is_empty());
+    // `old` are the nights of earlier releases, whose failures have no `outputs`.
     let (old, new): (Vec<_>, Vec<_>) =
         nights.partition(|night| night[0].failure.outputs.is_empty());
 
@@ -61,6 +62,7 @@ pub(super) fn objection(
         let candidates = night.iter().filter(|other| may_be_listed(other));
         Vec::from_iter(candidates.map(|other| other.failure.signature.clone()))
     };
+    // The candidates in the first night of a later release that has any.
     let first = new.iter().map(|night| signatures(night)).find(|found| !found.is_empty())?;
     let own = &seen.failure.signature;
     if !are_one_crash(&first) {

@@ -30,6 +30,7 @@ impl<'a> Occurrence<'a> {
     pub(super) fn all_in(night: &'a NightJournal) -> Vec<Self> {
         let tested = TestedClasses::of(night);
         let mut all = Vec::new();
+        // A run that lacks only classes which other runs have tested is nothing to report.
         for run in night.runs.iter().filter(|run| !tested.completes(run)) {
             for recorded in run.findings() {
                 let failure = &recorded.failure;

@@ -27,6 +27,7 @@ impl<'a> Listing<'a> {
         plan: &'a NightPlan,
         journals: &[&NightJournal],
     ) -> Self {
+        // The ids of crashes may vary, so an entry whose pattern fits takes precedence over the id.
         let by_pattern = group.entry.filter(|entry| entry.has_crash_pattern());
         let by_pattern = by_pattern.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
         if let Some(entry) = by_pattern.or_else(|| group.entry_in(plan, &group.id)) {

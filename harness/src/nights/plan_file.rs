@@ -57,6 +57,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     let known = defaults.remove("known").map(entry::parse_all).transpose()?.unwrap_or_default();
 
     let tables: Vec<Table> = match defaults.remove("runs") {
+        // A value that is not a list of tables gets the same error as a missing one.
         Some(runs) => runs.try_into().unwrap_or_default(),
         None => Vec::new(),
     };

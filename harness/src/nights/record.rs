@@ -184,6 +184,7 @@ impl RunRecord {
             return;
         }
 
+        // Count every pattern as logged at first. The last line corrects those that no line has matched.
         self.logged.extend(unseen.iter().map(|log| (log.as_str().to_owned(), true)));
         for mut reader in folder.logs().iter().flat_map(|log| LogReader::open(log, SEARCHED_BYTES))
         {

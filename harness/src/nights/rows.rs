@@ -171,6 +171,7 @@ impl<'a> FailureRow<'a> {
         let is_left_over =
             episode.gone_before.is_some() && listing.reason == listing_in(episode.first - 1).reason;
 
+        // An episode that differs from the earlier ones is no return, so their nights do not count.
         let oldest = if episode.novelty.is_some() { episode.first } else { 0 };
         let earlier = nights[oldest..tonight].iter().filter(|night| night.failed > 0);
         // A failure may come back through another bug.

@@ -138,6 +138,7 @@ impl Series<'_> {
             detour.avoided_settings.iter().filter_map(|word| self.first.setting_instead_of(word));
         let mut settings = Vec::from_iter(others);
         settings.sort();
+        // Keep one value for each name. The words have the form `name=value`.
         settings.dedup_by(|a, b| a.split('=').next() == b.split('=').next());
         let mut words =
             Vec::from_iter(detour.faults.iter().map(|faults| format!("--faults {faults}")));

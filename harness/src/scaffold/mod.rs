@@ -186,6 +186,7 @@ impl Language {
 /// Writes the files, and prints the commands that run them.
 pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let client = args.client.client();
+    // A built-in protocol has no client files.
     let is_program = !client.files.is_empty();
     let mut outline = args
         .from

@@ -48,6 +48,7 @@ async fn listen(results: &Path, port: u16) -> Result<Exit, Failure> {
     terminal::to_stdout(&(Style::stdout().labelled("Serving", &text) + "\n"))?;
     let mut connections = JoinSet::new();
     loop {
+        // The set also holds connections that have ended, so this waits only if all of them are still open.
         if connections.len() >= CONNECTIONS_LIMIT {
             connections.join_next().await;
         }

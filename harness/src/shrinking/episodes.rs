@@ -90,6 +90,7 @@ fn ranges(starts: &[usize], suspects: &[usize], faults: usize) -> Vec<Range<usiz
     for &suspect in suspects {
         let next = starts.partition_point(|start| *start <= suspect);
         ranges.push(starts[next - 1]..starts.get(next).copied().unwrap_or(faults));
+        // The first suspect is the likeliest, so it is also tried without the rest of its episode.
         if ranges.len() == 1 {
             ranges.push(suspect..suspect + 1);
         }

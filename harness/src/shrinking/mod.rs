@@ -150,6 +150,7 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
         Failure::usage("it has no verdict").hint(format!("`harness check {run}` judges it"))
     })?;
     let mut failures = judging::read_failures(folder);
+    // Failures on crash states come last, so that they are the default only if there is no other.
     failures.sort_by_key(DistinctFailure::is_of_crash_state);
     let wanted = choose_failure(&failures, typed)?.clone();
     let mut plan = Plan::from(judging::read_plan(folder)?);

@@ -145,6 +145,7 @@ fn parts(script: &Script) -> Vec<Script> {
             parts[removed].steps.remove(removed);
         }
     }
+    // The seed depends only on the length, so the same script always gives the same parts.
     let mut random = Random::new(length as u64, 0);
     for percent in KEPT_PERCENT.into_iter().cycle().take(DRAWS) {
         let part = random_part(script, percent, &mut random);

@@ -334,6 +334,7 @@ impl Search<'_> {
     /// Returns the drawn settings that the failure needs. Mostly it needs none, which one trial shows.
     fn measure_settings(&mut self, candidate: &Candidate) -> Result<Vec<DrawnSetting>, Failure> {
         let all = &candidate.settings[..];
+        // If the failure still shows with other values for all settings, it needs none of them.
         if all.is_empty() || !self.passes(candidate.with_others(all))? {
             return Ok(Vec::new());
         }

@@ -242,6 +242,7 @@ fn load(load: faults::LoadChange) -> String {
         "meanwhile, let the clients send {operations} at {} × the rate",
         load.speedup
     )];
+    // Equal weights are not worth a mention.
     if let Some(faults::LoadWeights { read, write, cas, delete, .. }) = load.weights
         && [write, cas, delete] != [read; 3]
     {

@@ -202,7 +202,9 @@ mod tests {
 
         assert_eq!((config.id, config.peers.len(), config.join), (2, 1, false));
         assert_eq!(config.dial.keys().next(), Some(&1001), "the peer in its second life");
+        // The size of a segment and the timing come from `NodeSettings::default`.
         assert_eq!((config.segment_size, config.snapshot_entries), (4 << 20, 200));
+        // With a snapshot seed, the tail depends on whether the number of the node is even.
         assert_eq!((config.snapshot_tail, config.lease_drift_ppm), (Some(2), Some(300)));
         assert!(config.bugs.has(Bug::LocalRead));
         assert_eq!(config.marks, Some("/tmp/marks".into()));

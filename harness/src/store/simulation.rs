@@ -144,6 +144,7 @@ impl Totals {
         let options = &self.options;
         let wanted =
             if self.has_shards { None } else { gravest_id(failed.history.clone(), options) };
+        // A smaller episode must show the same gravest failure. If no history shows one, any history will do.
         let is_alike = |history| wanted.is_none() || gravest_id(history, options) == wanted;
         let Some((small, described)) = failed.shrunk(is_alike) else {
             self.smallest = Some(failed.unshrunk());

@@ -41,6 +41,7 @@ fn receipts(place: &Place) -> Vec<Value> {
 fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     let place = Place::new();
     place.file("my.toml", SCHEDULE);
+    // The faults of the run, and then those of its replay.
     let mut told = Vec::new();
     for words in [
         // A brief stall must neither start an election nor abort the transfer.
@@ -51,6 +52,7 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
 
         let receipts = receipts(&place);
+        // One receipt for each entry of `SCHEDULE`.
         assert_eq!(receipts.len(), 3, "{receipts:?}");
         for receipt in &receipts {
             assert_eq!(receipt["effective"], true, "{receipt}");
@@ -60,6 +62,7 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
 
         let snapshot = &receipts[1];
         assert_eq!(snapshot["fault"], "snapshot");
+        // The snapshot waits for the change of leader that the transfer causes.
         assert!(snapshot["event_seen"].as_u64() >= receipts[0]["injected"].as_u64(), "{snapshot}");
         assert!(document["coverage"]["log_truncations"].is_u64(), "{document}");
 

@@ -27,6 +27,7 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
 
     let whole = std::fs::read(place.directory.path().join("archive")).unwrap();
     place.file("cut", &whole[..whole.len() - 1]);
+    // Exit code 1 means a damaged backup, 254 a wrong command, and 255 an error of the environment.
     for (words, code, expected) in [
         ("backup verify archive", 0, "archive: cluster 1, revisions "),
         ("backup verify cut --json", 1, r#"{"error":"#),

@@ -109,6 +109,7 @@ fn a_history_without_an_observation_does_not_pass() {
 #[test]
 fn the_document_is_all_that_json_prints() {
     let place = Place::new();
+    // The writes are of 3 and then 7, so a read of 3 is stale.
     for (output, verdict, code) in [("7", "valid", 0), ("3", "invalid", 1)] {
         place.file("h.jsonl", read_after_two_writes(output));
         let left = place.harness("check h.jsonl --json");

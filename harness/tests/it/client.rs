@@ -43,6 +43,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
     let (_node, client) = single_node(&place, "--data data");
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let add = format!("members add 2 {}", silent.local_addr().unwrap());
+    // A command of a CI service, control characters and a quote must all survive as a value.
     let odd = "##[a]\u{1b}\u{9b}\u{202e}\"";
 
     for (words, code, field, expected) in [

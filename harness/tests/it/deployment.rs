@@ -342,6 +342,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
         let begin = Instant::now();
         assert_eq!(eventually(&mut *client, read("k")).await, KvAnswer::Value(Some(value)));
         if value == 2 {
+            // A slow node's connections take 40 ms longer in each direction.
             assert!(begin.elapsed() >= Duration::from_millis(80), "{:?}", begin.elapsed());
         }
     }

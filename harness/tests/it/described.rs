@@ -280,6 +280,7 @@ connection = None
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(place.read("results/latest/history.jsonl").matches("doubt").count() > 5);
     // On a busy machine, further processes may join the final reads.
+    // Each start appends one byte, and each of the 4 clients starts at least once.
     let starts = place.read("tiny_client.py.starts").len();
     assert!((4..=8).contains(&starts), "{starts}");
     assert_eq!(left_behind(&place), Vec::<String>::new());

@@ -161,6 +161,7 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
         b["steady_clock_ahead_ns"].as_i64().unwrap() - i64::from(can_shift) * 5_000_000_000_000;
     assert!(wrong.abs() <= b["clock_error_ns"].as_i64().unwrap(), "{b}");
 
+    // Despite the shift of 5,000 s, the first line of n2 must have a time near the start of the run.
     let stamps = place.read("results/latest/nodes/n2/log.times");
     let (first, _): (u64, u64) = serde_json::from_str(stamps.lines().nth(1).unwrap()).unwrap();
     assert!((1..PATIENCE.as_nanos() as u64).contains(&first), "{stamps}");

@@ -231,6 +231,7 @@ ready = "test -e $HARNESS_SHARED/up"
 fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
     let Some(place) = place_with(SERVICES) else { return };
     place.valid(&format!("{RUN} --rate 40 --schedule kill.toml --min-time 3s"));
+    // One restart for each of the two exits in `SERVICES`.
     assert_eq!(find_check(&place.latest("verdict.json"), "crashes")["restarts"], 2);
 }
 

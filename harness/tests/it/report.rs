@@ -118,6 +118,7 @@ fn a_trace_has_every_operation() {
         operations.count(),
         place.read("results/old/history.jsonl").matches("\"invoke\"").count()
     );
+    // In the recorded history, this read lasts from 2,897,666,666 to 2,900,066,666 ns. A trace counts microseconds.
     let read = events.iter().find(|event| event["args"]["index"] == 112).unwrap();
     assert_eq!((read["ts"].as_u64(), read["dur"].as_u64()), (Some(2_897_666), Some(2_400)));
 }

@@ -267,6 +267,7 @@ fn a_signal_after_the_work_ends_a_series() {
     run.signal(SIGINT);
     let begun = runs().count();
     assert_eq!(run.exit_code(), Some(130));
+    // One more run may have begun before the signal was handled.
     assert!(runs().count() <= begun + 1, "{} runs after {begun}", runs().count());
     place.await_nothing_left();
 }

@@ -280,6 +280,7 @@ fn dropping_the_handle_ends_everything_even_stopped() {
 fn the_signals_of_a_terminal_do_not_end_it() {
     let folder = Folder::new();
     let supervisor = supervisor();
+    // `own` is the process of the supervisor.
     let own = Pid::from_raw(i32::try_from(supervisor.pid().unwrap()).unwrap());
     assert_eq!(nix::unistd::getsid(Some(own)), Ok(own), "a session of its own");
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT] {

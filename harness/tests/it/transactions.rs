@@ -368,6 +368,7 @@ fn published_histories_get_their_verdicts() {
             found["verdict"].as_str().unwrap().to_owned()
         };
 
+        // Columns 5 to 9 say `yes` or `no` for these levels, or are empty.
         let oracle = [
             "serializable",
             "strict-serializable",
@@ -381,11 +382,13 @@ fn published_histories_get_their_verdicts() {
             assert_eq!(verdict(level), expected, "{}: {level}", row[0]);
         }
 
+        // Column 4 lists the weakest levels that the source's anomalies rule out. Not all of them are judged here.
         for level in row[4].split_whitespace() {
             let is_known = levels.iter().any(|found| found["level"] == level);
             assert!(!is_known || verdict(level) == "invalid", "{}: {level}", row[0]);
         }
 
+        // Column 13 is a note, which may begin with a verdict.
         for (note, level) in [
             ("snapshot isolation violated", "snapshot-isolation"),
             ("serializable violated", "serializable"),
@@ -394,6 +397,7 @@ fn published_histories_get_their_verdicts() {
             assert!(!row[13].starts_with(note) || verdict(level) == "invalid", "{}", row[0]);
         }
         if row[0].starts_with("awdit") {
+            // The note abbreviates read committed, read atomic and causal consistency.
             let is_causal = row[13].starts_with("RC RA CC hold");
             assert_eq!(verdict("causal") == "valid", is_causal, "{}", row[0]);
         }

@@ -86,6 +86,7 @@ pub(super) fn assemble(
     history.warnings = warnings;
     history.left_out = left_out;
     history.workload_assumed = options.workload.is_none();
+    // Porcupine's keys start as the empty string, so that value is no assumption.
     history.initial_assumed = options.initial.is_none() && options.format != Format::Porcupine;
     doubt_null_reads(&mut history, options);
     Ok(history)

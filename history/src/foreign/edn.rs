@@ -65,6 +65,7 @@ impl<'a> Reader<'a> {
                     self.at += rest.find('\n').unwrap_or(rest.len());
                 }
                 Some(b'#') if self.text[self.at..].starts_with("#_") => {
+                    // `#_` discards the value that follows it.
                     self.at += 2;
                     self.value()?;
                 }

@@ -85,6 +85,7 @@ fn event(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError>
         Value::String(reason) if event.process != RecordedProcess::Nemesis => {
             event.error = Some(reason.clone())
         }
+        // A failed cas that still shows its pair, and no reason, has found another value.
         Value::Array(_) if event.kind == Kind::Fail && event.f.as_deref() == Some("cas") => {
             event.error = Some(MISMATCH.to_owned());
         }

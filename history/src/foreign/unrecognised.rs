@@ -231,6 +231,7 @@ fn untimed_table(line: &Line<'_>) -> Option<Unrecognised> {
 
 /// Explains a damaged operation of `history.txt`, or one with other separators or quotes.
 fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
+    // A line that `txt` already recognises cannot be why the detection failed.
     if txt::looks_like(line.text) {
         return None;
     }

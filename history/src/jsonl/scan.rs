@@ -335,6 +335,7 @@ impl<'a> Cursor<'a> {
         let mut length = 0;
         while length < 20 {
             let (digits, value) = swar::digits(rest.get(length..)?);
+            // Only a number of 20 digits or more can wrap, and that is refused below.
             number = number.wrapping_mul(swar::POWERS[digits]).wrapping_add(value);
             length += digits;
             if digits < swar::BYTES {

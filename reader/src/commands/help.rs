@@ -161,6 +161,7 @@ impl Page {
         }
         let file = target.split('#').next().filter(|file| !file.is_empty())?;
 
+        // A link is relative to the folder of this page.
         let mut parts = vec!["docs", self.path.split('/').next()?];
         for part in file.split('/') {
             match part {

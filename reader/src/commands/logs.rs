@@ -206,6 +206,7 @@ fn next_match(
         if line.time.is_some_and(|time| time > *filter.times.end()) {
             break;
         }
+        // A line without a time passes every filter of times.
         let is_in_time = line.time.is_none_or(|time| filter.times.contains(&time));
         if is_in_time && filter.matches(&line.bytes) {
             let source = printable(&log.name);

@@ -78,6 +78,7 @@ impl Renderer<'_> {
             if let Some(code) = found.name("code") {
                 return code.as_str().to_owned();
             }
+            // A picture is left out.
             let Some(text) = found.name("text").filter(|_| found.name("picture").is_none()) else {
                 return String::new();
             };
@@ -105,6 +106,7 @@ impl Renderer<'_> {
         let width_of =
             |column: usize| rows.iter().filter_map(|row| Some(row.get(column)?.width())).max();
         let widths = Vec::from_iter((0..head.len()).filter_map(width_of));
+        // Two spaces follow each column but the last.
         let fits = widths.iter().map(|width| width + 2).sum::<usize>() <= self.columns + 2;
         if !fits || rows.iter().flatten().any(|cell| cell.contains("<br>")) {
             return Vec::from_iter(rows[1..].iter().map(|row| self.row_as_paragraph(head, row)))
@@ -180,6 +182,7 @@ mod tests {
         // The continuation is indented like the text of the item.
         assert_eq!(render(&format!("1. {long}")), format!("1. {nine}\n   word word\n"));
         let table = format!("| a | b | c |\n|-|-|-|\n| d | e | {long} |");
+        // `nine[5..]` is eight words: the longer prefix leaves room for one word less.
         assert_eq!(
             render(&table),
             format!("d\n  - b: e\n  - c: {}\n    word word word\n", &nine[5..])

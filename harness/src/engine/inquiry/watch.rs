@@ -140,6 +140,7 @@ impl AnswerWatch {
             self.changed.insert(key.clone(), event.time);
         }
 
+        // No pending operation began before `oldest`, so versions that were replaced earlier can be dropped.
         let oldest = self.pending.values().map(|other| other.began).min().unwrap_or(event.time);
         let state = self.states.entry(key.clone()).or_default();
         let is_right = match self.object {
@@ -172,6 +173,8 @@ impl AnswerWatch {
         let state = self.states.entry(key.to_owned()).or_default();
         let pending = Pending { began: event.time, input: event.value.clone(), sum: state.sum };
         self.pending.insert(event.process, pending);
+
+        // A change may take effect at once, so its value is a possible answer from now on.
         let (element, value) = match event.f.as_str() {
             _ if self.object == Object::Counter => return,
             "write" => (None, event.value.clone()),
@@ -267,6 +270,7 @@ mod tests {
                 "value":{value},"error":"mismatch"}}"#
             );
             let mut event: Event = serde_json::from_str(&event).unwrap();
+            // Only a cas keeps the error, so that its `fail` means a mismatch.
             event.error.take_if(|_| f != "cas");
             if watch.add(&event) {
                 wrong.push(index);

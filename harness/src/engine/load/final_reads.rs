@@ -213,6 +213,7 @@ async fn read_through(
         return ended.unwrap_or(Ok(()));
     }
 
+    // The first process is still reading after `JOIN_AFTER`, so further ones share its list.
     let unread_keys = reads.keys.len().saturating_sub(reads.next.load(Ordering::Relaxed));
     for _ in 0..unread_keys.min(READERS_PER_NODE - 1) {
         tasks.spawn(read_all(Session::open(context.clone(), Some(node)), Arc::clone(&reads)));

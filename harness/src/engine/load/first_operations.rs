@@ -173,6 +173,7 @@ async fn repeat_operations(
 
     for attempt in 1.. {
         let steps = run.workload.recovery(NodeId(0), attempt);
+        // The steps are made anew for each attempt. Those whose function the plan leaves out are skipped.
         let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));
         let Some(step) = steps.nth(steps_done) else { break };
 

@@ -327,6 +327,7 @@ impl Load for ClientLoad {
             let live = run.deployment.serving(run.deployment.live());
             let limit = settle_limit(run).min(LAST_INQUIRY_LIMIT);
             let settled = settle::settle(context, run.workload, &live, limit).await?;
+            // No node serves, so there is nothing to ask.
             if settled.first_ok.is_none() {
                 return Ok(());
             }

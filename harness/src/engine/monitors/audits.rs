@@ -119,6 +119,7 @@ impl Auditor {
             Ok(Err(audit_error)) => Failure::from(audit_error),
             Err(why_unfinished) => Failure::environment(why_unfinished),
         };
+        // A lost host explains the failure better than the audit's own error.
         let failure = self.deployment.host_loss().unwrap_or(failure);
         if may_be_impossible && !is_bypass {
             return Ok(());

@@ -164,6 +164,7 @@ impl ClientNotes for RunNotes {
         if self.are_conclusive()
             && let Some(failure) = self.never_answered()
         {
+            // Only the first failure wakes the waiters.
             self.not_a_client.send_if_modified(|known| known.replace(failure).is_none());
         }
         if is_late {

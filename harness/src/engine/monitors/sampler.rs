@@ -109,6 +109,7 @@ impl SamplerState {
 
     /// Records the stalls and the lost time since the last sample, taking the worse of this machine and the hosts.
     fn sample(&mut self) {
+        // `own_stalls` are those of this machine, as opposed to the hosts.
         let own_stalls = self.monitor.sample();
         let launcher = self.deployment.as_ref().map(Deployment::launcher);
         let waits = self.meter.sample(

@@ -343,6 +343,7 @@ impl NemesisHooks {
         let mut baseline = Baseline::default();
         for (place, KindView { nodes, view, .. }) in self.kinds.iter().enumerate() {
             baseline.serving.extend(signs::must_serve(nodes, &state.clients, serves, reads));
+            // The number of leaders is known only if every node of the kind reports a status.
             if nodes.iter().all(|node| view.status(*node).is_some()) {
                 let is_first_kind = place == 0;
                 if is_first_kind && view.leaders().len() > 1 {

@@ -115,6 +115,7 @@ mod tests {
             (1..=count).all(|number| played.contains(&format!("theme {number}")))
         };
 
+        // Two runs take turns. Each turn adds one strike and one theme, and then knows those of all turns so far.
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
             run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));

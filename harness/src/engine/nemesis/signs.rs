@@ -144,6 +144,7 @@ mod tests {
     fn a_deposed_leader_need_not_read_if_only_leaders_do() {
         use ClientRole::{Pinned, Reader};
         let clients = [Reader(NODES[0]), Pinned(NODES[1]), Pinned(NODES[2])];
+        // Only n1 has served reads, as a leader would. Its client only reads, so n1 alone is excused.
         assert_eq!(must_serve(&NODES, &clients, |_| true, |node| node == NODES[0]), NODES[1..]);
     }
 }

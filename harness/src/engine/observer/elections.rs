@@ -23,6 +23,7 @@ impl Elections {
     ) -> Option<String> {
         let term = status.term;
         if !has_voted {
+            // A leader has voted for itself, so it must remember a vote in that term.
             let has_led = self.0.get(&term) == Some(&node);
             return has_led
                 .then(|| format!("{node} led term {term}, and later had no vote in that term"));

@@ -277,6 +277,7 @@ impl ClusterView {
                 is_new_claim = true;
             }
         } else {
+            // A silent node keeps its place in `claims`, but cannot be the leader without a status.
             statuses.remove(&node);
         }
 
@@ -290,6 +291,7 @@ impl ClusterView {
         let has_leader_changed =
             self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         if has_leader_changed && leader.is_none() {
+            // Without a leader the nodes are polled more often, so wake the pollers.
             self.hurried.notify_waiters();
         }
     }

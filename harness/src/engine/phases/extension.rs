@@ -98,6 +98,7 @@ async fn extend_work(run: &RunContext<'_>) {
             Remedy::Round(None) => {
                 Activity::Asked(class_in_turn(run.plan, earlier_turns), time_left)
             }
+            // An optional round leaves time for the recovery, and for what a pass needs.
             Remedy::OptionalRound(class) => Activity::Asked(class, time_left - RESERVE),
             Remedy::Patience | Remedy::Operations => {
                 // The wait doubles with each turn.

@@ -30,6 +30,7 @@ pub(super) async fn await_nodes(
     }
 
     let began = Instant::now();
+    // A node without a role is awaited only while its probe may still be starting.
     let is_awaited =
         |(_, role): &(NodeId, Option<Role>)| role.is_some() || began.elapsed() < PROBE_START_DELAY;
     let formed = async {

@@ -69,6 +69,7 @@ fn outcome(
     interrupted: bool,
 ) -> Result<RunResult, Failure> {
     match (ended, judged) {
+        // A violation stands even if the run failed or was interrupted.
         (_, Ok(verdict)) if verdict.verdict == Verdict::Invalid => {
             Ok(RunResult { exit: Exit::Invalid, verdict })
         }

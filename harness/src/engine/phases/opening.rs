@@ -71,6 +71,8 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
     super::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
 
+    // Make the set-up durable, as on a machine that was set up long ago. A test of the first start leaves out
+    // what only the servers themselves have written.
     if system.profile().faults.is_set_up_durable {
         let write_back = if tests_first_start(run.plan) {
             Deployment::write_back_set_up

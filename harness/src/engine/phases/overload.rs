@@ -113,6 +113,7 @@ async fn find_rate(run: &RunContext<'_>, pace: &mut RecordedPace<'_>) -> u32 {
         }
         pace.set_rate(IDLE_RATE);
         let has_caught_up = catches_up(run).await;
+        // If even the idle rate does not help at the first attempt, the load was not shown to be the cause.
         if !has_caught_up && rate == planned {
             pace.set_rate(planned);
             run.warn(format!(

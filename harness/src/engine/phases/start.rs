@@ -343,6 +343,7 @@ fn worker_context(
         plan.consistency.as_deref(),
         system.profile().clients.is_store,
     );
+    // The user's own client program may not look for the leader.
     let may_miss_leader = plan.has_client_program() && !system.profile().clients.is_standard;
 
     let of_system = || -> NewClient {

@@ -191,6 +191,7 @@ fn spawn_workers(
         workers.spawn(inquirer.run(stopped.clone()));
     }
 
+    // These workers ask each node for a write during a silence, to show whether another node has taken over.
     if let Some(limit) = plan.failover_limit()
         && run.workload.is_key_value()
         && plan.functions(run.workload).contains(&"write")
@@ -327,6 +328,7 @@ async fn await_end(
             () = &mut watch_raft, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
             seen = &mut watch_history, if watches_history => match seen {
+                // This reason leads to a last inquiry before the nodes stop.
                 WatchResult::Violation if can_ask => return Ok(EndReason::WrongAnswer),
                 WatchResult::Violation => return Ok(EndReason::Violated),
                 WatchResult::Unavailable(why) => {

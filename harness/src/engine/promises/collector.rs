@@ -202,6 +202,7 @@ impl Output {
             }
             Ok(Line::Gap(why)) => return self.add_gap(source, why),
             Ok(Line::Other) => return,
+            // A blank line is not JSON, but hides no assertion either.
             Err(_) if line.trim_ascii().is_empty() => return,
             Err(why) => {
                 let mut line = String::from_utf8_lossy(line).into_owned();

@@ -206,6 +206,7 @@ pub(super) async fn workload(
     run: &RunContext<'_>,
     limit: Duration,
 ) -> Result<Vec<Program>, Failure> {
+    // `own` holds the programs that the system itself names. The command line takes precedence.
     let own = own_programs(run);
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
     let searches_containers = path.is_none();

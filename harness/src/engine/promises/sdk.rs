@@ -82,6 +82,7 @@ fn to_assertion(fields: &Fields, secrets: &Secrets) -> Result<Assertion, String>
         ("always", true) => (AssertionKind::Always, fields.condition),
         ("always", false) => (AssertionKind::AlwaysOrUnreachable, fields.condition),
         ("sometimes", _) => (AssertionKind::Sometimes, fields.condition),
+        // These have no condition: reaching the line fulfils the first kind, and breaks the second.
         ("reachability", true) => (AssertionKind::Reachable, Some(true)),
         ("reachability", false) => (AssertionKind::Unreachable, Some(false)),
         _ => return Err("`assert_type` is not always, sometimes or reachability".to_owned()),

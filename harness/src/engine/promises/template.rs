@@ -125,6 +125,7 @@ fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<Program>>, 
     let mut templates: BTreeMap<PathBuf, Vec<Program>> = BTreeMap::new();
     for TemplateFile { service, path, is_executable } in files {
         let (Some(role), Some(folder)) = (role(&path), path.parent()) else { continue };
+        // Antithesis reserves the prefix `helper_` for what is not run as a test.
         if folder.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"helper_")) {
             continue;
         }

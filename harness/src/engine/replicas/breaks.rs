@@ -88,6 +88,7 @@ impl Breaks {
             tokio::time::sleep(PAUSE).await;
             let mut answers = ask(&self.nodes, ids).await;
             if are_comparable(&answers) || began.elapsed() >= MEETING_LIMIT {
+                // Keep the largest group of nodes with the same index, because only equal indexes can be compared.
                 let count = |index: &u64| {
                     states(&answers).filter(|(_, state)| state.index == *index).count()
                 };

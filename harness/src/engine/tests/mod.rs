@@ -109,6 +109,7 @@ async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
 
     assert_eq!(settled.late, [NodeId(2), NodeId(3)], "n2 refuses, and n3 never answers");
     assert!(settled.first_ok.unwrap() < Duration::from_millis(10), "n1 serves at once");
+    // The 4 s are slack for the attempt that is open at the limit.
     assert!(start.elapsed() >= LIMIT && start.elapsed() < LIMIT + Duration::from_secs(4));
 
     let events = context.recorder.events_from(0);
@@ -130,6 +131,7 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
         final_reads::ReadCounts { ok: 20, asked: 60 },
         "each of 20 keys is asked of three nodes, and only n1 answers"
     );
+    // The 4 s are slack for the read that is open at the limit.
     assert!(start.elapsed() < LIMIT + Duration::from_secs(4));
 
     let asked = context.recorder.events_from(0);

@@ -114,6 +114,7 @@ fn a_run_does_not_go_on_beyond_its_bound() {
         if is_loading { Reply::Refuse("loading") } else { Reply::Serve }
     });
     let run = stuck.run("--faults kill,pause --min-time 10s --rate 2").expect(Exit::Unknown);
+    // The work lasts for the 10 s of `--min-time` and the 120 s of `Plan::LONGEST_EXTENSION`.
     assert_eq!(run.verdict().seconds.work as u64, 130);
     assert!(run.check("coverage").message.starts_with("the cluster was not seen to recover"));
 }

@@ -35,6 +35,7 @@ pub(crate) async fn ask_in_silence(
 ) -> Result<(), RecordError> {
     let patience = (limit / PARTS_OF_LIMIT).clamp(SHORTEST_SILENCE, LONGEST_SILENCE);
     let recorder = &context.recorder;
+    // The only fault in effect, and the number of acknowledged writes. A change of either ends the silence.
     let mut state = (None, 0);
     let mut unchanged_since = Instant::now();
     let mut session = None;

@@ -111,8 +111,10 @@ mod tests {
         let single = |(number, _): &(usize, ClientRole)| makes_single_attempts(usual, *number);
         let roles = roles(usual, &nodes).into_iter().enumerate().filter(single);
         let roles: Vec<ClientRole> = roles.map(|(_, role)| role).collect();
+        // Every second writer is chosen, so both kinds of writer are among them.
         assert_eq!(roles, [ClientRole::Follow, ClientRole::Pinned(NodeId(5))]);
 
+        // An old plan lacks the field, which then is 0.
         let old = ClientCounts { single_attempt: 0, ..usual };
         assert!((0..10).all(|number| !makes_single_attempts(old, number)));
     }

@@ -200,6 +200,7 @@ impl Session {
             Err(_) => Completion::Info { error: "timeout".to_owned() },
         };
 
+        // Prefer the node that the client has ended up with, because it may have moved during the operation.
         let node = self.client.node().or(asked);
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         self.search.add(node, &completion, &self.context.recorder);

@@ -47,6 +47,7 @@ pub(crate) async fn try_keys(
                 if matches!(completion, Completion::Ok(_)) {
                     break;
                 } else if session.was_redirected(&completion) {
+                    // Another node is in charge of the key, so this refusal does not show that the key is stuck.
                     continue 'keys;
                 } else if context.recorder.has_expired(start.elapsed(), patience) {
                     return Ok(());

@@ -105,6 +105,7 @@ async fn an_unknown_outcome_retires_the_process_and_its_client() {
 
     let events = context.recorder.events_from(0);
     let retired: Vec<&Event> = events.iter().filter(|e| e.kind == Kind::Info).collect();
+    // Every third call of a client hangs for the deadline of 2 s, so 60 s have room for well over 10.
     assert!(retired.len() > 10, "{}", retired.len());
     let created = clients.created.load(Ordering::Relaxed);
     assert_eq!(

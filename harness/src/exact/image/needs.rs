@@ -142,10 +142,12 @@ impl Needs {
             self.add_program(program);
         }
         if file.get("user").is_some() {
+            // The name of the user must be resolved in the machine.
             let is_script = false;
             self.add_text("/etc/passwd /etc/group", is_script);
         }
         for (key, value) in file.as_object().into_iter().flatten() {
+            // `name` and `about` are prose, and `needs` was added above.
             if !matches!(key.as_str(), "name" | "about" | "needs") {
                 self.add_value(value);
             }

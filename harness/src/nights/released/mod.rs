@@ -93,6 +93,7 @@ impl RunRecord {
             let first = recorded.released.symptoms.first();
             recorded.promise = first.map(|symptom| symptom.promise.clone()).unwrap_or_default();
         }
+        // A record that already explains its verdict needs no conversion.
         if self.findings().any(|recorded| recorded.failure.verdict == self.verdict) {
             return self;
         }

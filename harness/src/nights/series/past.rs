@@ -123,6 +123,7 @@ impl PastSeries {
 
         let mut runs = Vec::new();
         for ListedRun { folder, seconds, reach } in list.runs {
+            // A name from the file must not lead out of `results`.
             if folder.contains('/') || folder.starts_with('.') {
                 return Err(unreadable(format!("`{folder}` is not the name of a run")));
             }

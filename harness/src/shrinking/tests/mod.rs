@@ -429,6 +429,7 @@ fn a_crash_is_cut_to_the_requests_of_one_object() {
     }
 
     let history = history::read_jsonl(text.as_bytes()).unwrap();
+    // Request `i` is invoked at time `2 * i`, so the crash comes between the last two requests.
     let crash = Some(history::Nanos(13));
     let mut replay = super::requests::replaying(&start(&[]), &history.operations, crash);
     // The latest object comes first. The request to o4 came after the crash.
@@ -519,7 +520,9 @@ fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
 fn the_confirmation_gets_the_time_that_its_runs_need() {
     let seconds = Duration::from_secs;
     let late = MeasuredRun { length: seconds(60), time: seconds(50) };
+    // Ten runs of 60 s with a margin of 1.5 take ten turns with one job, and three turns with four.
     assert_eq!((late.reserve(1), late.reserve(4)), (seconds(900), seconds(270)));
+    // 900 s for ten runs and a spare one leave 81 s each, of which 10 s are not work.
     assert_eq!(late.longest_time(late.reserve(1), 1), seconds(71));
     let early = MeasuredRun { length: seconds(5), ..late };
     assert_eq!(

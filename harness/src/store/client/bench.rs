@@ -53,6 +53,7 @@ impl BenchOperation {
                 let steps =
                     vec![StoreStep::Read(key(0)), StoreStep::Read(key(1)), write(0), write(1)];
                 let store = client.store(timeout).expect("the system is a store");
+                // The benchmark never writes this key, so the guard holds.
                 let guards = vec![Guard::Absent("bench/absent".to_owned())];
                 return matches!(store.transact(guards, steps).await, Ok(Some(_)));
             }

@@ -89,6 +89,7 @@ impl Cluster {
                 self.cut_off.lock().insert(node);
                 return self.apply_cuts().await;
             }
+            // The order matters: a node that is down can be cut off, but neither killed nor paused.
             _ if !self.deployment.is_ready(node) => {
                 let hint = format!("`heal {node}` starts it again");
                 return Err(Failure::usage(format!("{node} is down")).hint(hint));

@@ -192,6 +192,7 @@ impl Interpreter {
             if self.has_model && status.is_none() && end.is_some() {
                 self.unclear_answers += 1;
             }
+            // If the fields disagree, the later variant of `Status` decides.
             status = status.max(Some(word));
             output = None;
         }
@@ -202,6 +203,7 @@ impl Interpreter {
         let mut call =
             Call { line, client, process: 0, f, key, input, start, end, kind, answer, error };
         match (status, &*call.f) {
+            // The call starts out as `Info`, so the arms that leave its kind alone mean an unknown outcome.
             _ if end.is_none() => {}
             (None | Some(Status::Ok), _) => self.succeed(&mut call, &record, status, output)?,
             (Some(Status::NotFound), "read" | "dequeue") => {
@@ -279,6 +281,7 @@ impl Interpreter {
             (_, input) if self.has_model => input.unwrap_or_default(),
             ("read", Some(input)) if input == assemble::FINAL || input.is_object() => input,
             (_, Some(input)) if QUERIES.contains(&f) => {
+                // A query may have an argument only if that is Go's zero value, or repeats the answer.
                 if !is_zero(&input) && output.as_ref() != Some(&input) {
                     return Err(format!(
                         "this {f} has the argument {}; put its key in `key`, and its answer in `result`",
@@ -334,6 +337,7 @@ impl Interpreter {
                 if !is_declared_ok {
                     expect_acknowledgement(call, &output)?;
                 }
+                // An echo of the argument is kept. Any other output only acknowledges the update.
                 if output == call.input { output } else { Value::Null }
             }
             (_, output) => output.unwrap_or_default(),

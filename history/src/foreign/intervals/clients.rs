@@ -36,6 +36,7 @@ pub(super) fn assign(calls: &mut [Call], warnings: &mut Vec<String>) -> Result<(
         let client = named.unwrap_or(&mut unnamed);
         // Equal times are concurrent. But the holder of a lock stays one process, if its starts give the order.
         let may_touch = is_personal && client.last_start < Some(call.start);
+        // `free` is the client's process that ended last before this call. If there is one, it goes on.
         let free = client.ends.range(..(call.start + u64::from(may_touch), 0)).next_back().copied();
         if let Some(free) = free {
             client.ends.remove(&free);
@@ -56,6 +57,7 @@ pub(super) fn assign(calls: &mut [Call], warnings: &mut Vec<String>) -> Result<(
             }
         };
         client.last_start = Some(call.start);
+        // After an unknown outcome, a process is never used again.
         if let Some(end) = call.end.filter(|_| call.kind != Kind::Info) {
             client.ends.insert((end, call.process));
         }

@@ -60,6 +60,7 @@ pub(super) fn convert(records: &[Record]) -> Result<Vec<Interval>, HistoryError>
     // Without a unit, whole numbers are nanoseconds and decimals are seconds.
     let is_whole = notation == Some(Notation::Number) && all().all(|time| time % BILLION == 0);
     let per_nanosecond = if is_whole { BILLION } else { 1 };
+    // Times that begin within the first hour already count from the start of the test, and are not shifted.
     let origin = if (0..HOUR).contains(&(earliest / per_nanosecond)) { 0 } else { earliest };
     if (latest - origin) / per_nanosecond > i128::from(i64::MAX) {
         let problem = "the times span centuries; name their unit, as in `start_us` and `end_us`";

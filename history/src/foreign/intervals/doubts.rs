@@ -56,6 +56,7 @@ pub(super) fn refuse_stray_spaces(calls: &[Call]) -> Result<(), HistoryError> {
         return Ok(());
     }
 
+    // The second element of a cas is the value that it writes.
     let arguments = calls.iter().map(|call| call.input.get(1).unwrap_or(&call.input));
     let mut exact: HashSet<&str> = arguments.filter_map(Value::as_str).collect();
     exact.insert("");

@@ -166,6 +166,7 @@ fn unify_absent_values(events: &mut [Event], initial: &Value, format: Format) {
         })
     };
 
+    // One spelling replaces the other only if no operation stores it as a real value.
     let (from, to) = if initial.is_null() && !stores(&empty) {
         (empty, Value::Null)
     } else if *initial == empty && format == Format::Txt && !stores(&Value::Null) {

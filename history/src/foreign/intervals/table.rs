@@ -78,6 +78,7 @@ pub(super) fn read(
     refuse_rows_above(text, at, separator, titles.iter().flatten().count())?;
     let unknown = names.iter().filter(|name| !name.is_empty() && Title::parse(name).is_none());
     ignored.extend(unknown.map(|name| shortened(name).to_owned()));
+    // A row may omit the cells after the last title that means something.
     let width = titles.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
 
     let mut records = Vec::new();
@@ -256,6 +257,7 @@ impl<'a> Rows<'a> {
                 return Err(SyntaxError::new(open, "this quote is never closed"));
             };
             self.at += length + 1;
+            // A doubled quote stands for one quote, and does not end the cell.
             if !self.input[self.at..].starts_with('"') {
                 break;
             }

@@ -26,6 +26,7 @@ pub(super) fn exhibits(
     injections: &[Injection],
 ) -> Vec<Exhibit> {
     let Some(crash) = first_crash(check, sources.observations) else { return Vec::new() };
+    // `found` is the error in the log that comes before the crash, if one is recognised.
     let found = find_before(crash.log, crash.signal());
 
     let mut headline = headline(&crash, check, sources, injections);

@@ -45,6 +45,7 @@ pub(crate) fn read(folder: &RunFolder, observations: &[Observation]) -> Vec<Logg
     let mut errors: BTreeMap<u64, LoggedError> = BTreeMap::new();
     for log in folder.logs().iter().filter(|log| log.name != "clients" && log.name != "setup") {
         let mut own = errors_in(log);
+        // The errors that ended a process were not survived, so they are taken off the counts.
         for line in fatal_lines(&log.name, observations) {
             if let Some(Some(error)) = own.get_mut(&shape(line.as_bytes())) {
                 error.count = error.count.saturating_sub(1);
@@ -72,6 +73,7 @@ fn errors_in(log: &LogFile) -> BTreeMap<u64, Option<LoggedError>> {
     let Ok(mut reader) = LogReader::open(log, LINE_BYTES as u64) else { return shapes };
     let mut is_in_traceback = false;
     while let Ok(Some(line)) = reader.next_line() {
+        // An indented line continues an earlier one. A Python traceback names its exception after such lines.
         if line.bytes.starts_with(b"  ") || line.bytes.starts_with(b"\t") {
             is_in_traceback |= line.bytes.starts_with(b"  File \"");
             continue;

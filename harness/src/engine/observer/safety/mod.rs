@@ -61,6 +61,7 @@ impl SafetyMonitor {
             .or_else(|| disruption(before.as_ref()?, state))
             .or_else(|| self.states.values().find_map(|other| disagreement(state, other)))
             .or_else(|| {
+                // An answer can refute only the claims that had arrived before its request was sent.
                 let mut earlier = self.claims.iter_mut().filter(|claim| claim.arrival <= asked);
                 earlier.find_map(|claim| claim.compare(state))
             });
@@ -161,6 +162,7 @@ impl Claim {
 fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
     let member = now.member;
     let term = before.stored_term;
+    // A later leader may overwrite uncommitted entries, so only those that were stored and committed must stay.
     let kept = before.stored.min(before.commit);
     if now.stored_term < term {
         return Some(format!(
@@ -175,6 +177,7 @@ fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
         ));
     }
     let vote = before.stored_vote?;
+    // A vote binds only within its term.
     if now.stored_term != term || now.stored_vote == Some(vote) {
         return None;
     }

@@ -144,6 +144,7 @@ mod tests {
             members: Vec::new(),
         };
 
+        // The new map has keys from "t" in transit to group 3. The flag of a request says whether it is a split.
         assert_eq!(new_group(&before, &now, &request(true, "t")), Some(3));
         assert_eq!(
             new_group(&now, &now, &request(true, "t")),

@@ -361,6 +361,8 @@ mod tests {
             (lines, view.has_lasting_transactions(second(at)))
         };
 
+        // A poll takes a node, a second and a number of prepared transactions. It returns the number of events, and
+        // whether transactions have lasted long, which takes 4 s.
         assert_eq!([poll(1, 1, 1), poll(1, 4, 3)], [(0, false); 2]);
         // The transactions have now lasted long, and get at most one line at a time.
         assert_eq!(
@@ -386,6 +388,7 @@ mod tests {
         }
 
         assert_eq!(Vec::from_iter(leaders.keys().copied()), [None, Some(NodeId(2))]);
+        // About 80 of the 100 turns are expected, because the map (`None`) gets 20 %.
         assert!(leaders[&Some(NodeId(2))] > 60, "{leaders:?}");
         assert_eq!((view.prepared(), view.shard_of(NodeId(1)).unwrap().group), (500, 1));
 

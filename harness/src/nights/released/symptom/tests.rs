@@ -140,6 +140,7 @@ fn a_lock_names_the_wrong_answer_even_if_it_is_not_the_last() {
     };
 
     // The culprit is the early grant, the write with a released token, and neither of two equal releases.
+    // Operation `i` has the index `2 * i`, and `LEASED` is operations 0 and 1.
     assert_eq!(culprit(r#"acquire {"lease":2} 6; renew {"lease":1} true"#), Some(4));
     assert_eq!(culprit(r#"release {"token":5} true; write {"token":5,"value":9} true"#), Some(6));
     assert_eq!(culprit(r#"release {"token":5} true; release {"token":5} true"#), None);

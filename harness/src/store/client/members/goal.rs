@@ -195,6 +195,7 @@ impl<'a> LeaderView<'a> {
         }
 
         let Some(learner) = self.view.member(new) else {
+            // Without `--address`, the new node takes the address of the old one.
             let Some(address) = address.or(leaving.peer) else {
                 let hint = "name the address of the new node with `--address`".to_owned();
                 return refuse(format!("the address of node {old} is not known"), hint);

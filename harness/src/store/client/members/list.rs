@@ -110,6 +110,7 @@ fn print_members(view: &NodeView, survey: &Survey, printer: Printer) -> Result<(
 /// Describes a member by `view`, and by its own answer in the survey if it gave one.
 fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
+    // `own` is the member's own answer. `knows` rules out a node of another cluster with the same ID.
     let own = views.find(|own| own.id == member.id && view.knows(own));
 
     // If the member has lost entries, its own last index replaces the one that the leader remembers.
@@ -124,6 +125,7 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
         Some(_) => "running",
         None => "silent",
     };
+    // A `stored` of 0 means that the leader does not know it.
     let is_lag_known = view.is_leader() && member.stored > 0;
 
     MemberRow {
