@@ -117,6 +117,7 @@ impl Stream {
             place = self.below(KEYS) as usize;
         }
         let found = self.keys[place].state.0;
+        // The first cas expects the current value. The second expects a value that was not written yet.
         let op = match self.below(100) {
             0..=39 => Op::Read,
             40..=69 => Op::Write(self.time),
@@ -181,6 +182,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let mut checker = Checker::new(Keyed(Register(None)), Limits::default());
 
     let began = Instant::now();
+    // The baseline for the growth of memory. It is taken late, so that the warm-up does not count.
     let mut at_a_fifth = 0;
     for tenth in 1..=10 {
         while stream.started < operations * tenth / 10 {

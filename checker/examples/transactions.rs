@@ -110,8 +110,10 @@ impl Store {
     fn read(&mut self) -> Ops {
         let mut ops: Ops = [None; 4];
         for place in 0..1 + self.random.below(ops.len()) {
+            // Each active key is chosen half as often as the one before it. The last takes the remainder.
             let key = (0..ACTIVE_KEYS - 1).find(|_| self.random.below(2) == 0);
             let key = self.active[key.unwrap_or(ACTIVE_KEYS - 1)];
+            // A transaction sees its own last write of the key.
             let own = ops.iter().flatten().rev().find_map(|op| match op {
                 Op::Write(number, value) if *number == key.number => Some(*value),
                 _ => None,
@@ -203,6 +205,7 @@ fn generate(transactions: usize, system: System) -> History {
                 Client::Executed(txn, ops, store.commit(ops))
             }
             Client::Executed(txn, ops, outcome) => {
+                // After an unknown outcome, the client continues as a new process.
                 *process += if outcome == Outcome::Info { CLIENTS as u64 } else { 0 };
                 complete(&mut history, txn, outcome, ops, &lists);
                 Client::Idle
@@ -210,6 +213,7 @@ fn generate(transactions: usize, system: System) -> History {
         };
     }
 
+    // Others may have read from a transaction that took effect but is still open, so record its writes.
     for (_, state) in clients {
         if let Client::Executed(txn, ops, Outcome::Ok | Outcome::Info) = state {
             complete(&mut history, txn, Outcome::Info, ops, &lists);
@@ -263,6 +267,7 @@ fn expect(system: System, report: &Report) -> Result<(), Box<dyn Error>> {
 /// Prints the average times for this many transactions.
 fn measure(transactions: usize, system: System) -> Result<(), Box<dyn Error>> {
     let runs = (1_000_000 / transactions).clamp(1, 200) as u32;
+    // The time to generate the history, to check all levels, and to check only serializability.
     let mut times = [Duration::ZERO; 3];
     for _ in 0..runs {
         let start = processor_time()?;

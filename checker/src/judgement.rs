@@ -172,6 +172,7 @@ fn message(judgement: &CheckResult) -> String {
     let mut violated: Vec<_> =
         judgement.violations.iter().map(|found| found.key.as_deref()).collect();
     let mut seen = BTreeSet::new();
+    // Name each key once, even if it has several violations.
     violated.retain(|key| seen.insert(*key));
     let undecided: Vec<_> = judgement.unknown.iter().map(|found| found.key.as_deref()).collect();
 

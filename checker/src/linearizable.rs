@@ -228,6 +228,7 @@ impl Grouping {
                 None => keys.push((None, 1)),
             }
         }
+        // The table owned the names while it was needed. Move them out to avoid a copy.
         for (key, number) in known {
             let (name, _) = &mut keys[number];
             *name = Some(key);

@@ -100,6 +100,7 @@ pub(crate) fn from_specialised(
 
     let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
         let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
+        // Only the verdict on the prefix matters, not its legal order.
         let certify = false;
         history.calls.subset(&started, horizon).specialised(certify, budget).ok()
     });

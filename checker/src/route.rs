@@ -206,6 +206,7 @@ fn run_algorithm(
 
     history.swap_times(refined);
     let found = algorithm(history, options.certify, budget);
+    // Restore the recorded times before an error can return.
     history.swap_times(refined);
     if let legal @ Finding::Legal { .. } = found? {
         return Ok(legal);

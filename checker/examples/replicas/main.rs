@@ -30,6 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for (time, kind, Record { process, key, is_write, value, .. }) in events {
         let f = if *is_write { "write" } else { "read" };
         let value = if *is_write || kind == "ok" { value.to_string() } else { "null".to_owned() };
+        // One event happens per step of the simulation, so its time also serves as its index.
         write!(out, r#"{{"index":{time},"time":{time}000,"process":{process},"type":"{kind}","#)?;
         writeln!(out, r#""f":"{f}","key":"k{key}","value":{value}}}"#)?;
     }

@@ -84,7 +84,9 @@ pub(crate) fn simulate(
     let mut time = 0;
     while ended < count {
         time += 1;
+        // Replica 0 is never isolated: it is the leader in the designs that have one.
         store.isolated = [None, Some(1), None, Some(2)][(time / PHASE % 4) as usize];
+        // Three draws in four name no replica as the source and fetch nothing, so the replicas lag.
         store.fetch(below(REPLICAS), below(4 * REPLICAS));
 
         let client = below(clients);
@@ -115,6 +117,7 @@ pub(crate) fn simulate(
                 records[at].end = time;
                 *open = None;
                 ended += 1;
+                // After an unknown outcome, the client continues as a new process.
                 *process += if records[at].is_unknown { clients as u32 } else { 0 };
             }
         }
@@ -132,6 +135,8 @@ impl Store {
         }
     }
 
+    /// Lets replica `to` catch up with replica `from`, unless they are cut off from each other or the
+    /// design forbids it. The writes that `to` has buffered reach the leader first.
     fn fetch(&mut self, to: usize, from: usize) {
         let is_cut = self.isolated.is_some_and(|node| node == to || node == from);
         let has_leader = matches!(self.design, Design::Log | Design::Buffer);
@@ -152,6 +157,7 @@ impl Store {
     /// Lets an operation take effect. Returns false if it must be continued later.
     fn perform(&mut self, replica: usize, record: &mut Record) -> bool {
         let key = record.key as usize;
+        // In a quorum, the second replica is one of the other two.
         let next = (replica + 1 + record.value as usize % 2) % REPLICAS;
         let entry = (key, record.value, replica);
         let own = &mut self.replicas[replica];
@@ -164,6 +170,7 @@ impl Store {
             }
             (Design::Buffer, true) => own.buffer.push((record.process, entry)),
             (Design::Quorum, true) => {
+                // The write takes two steps: first the client's replica applies it, and then the second one.
                 let is_second = own.has_applied[record.value as usize];
                 if is_second && self.isolated == Some(replica) {
                     return false;

@@ -56,6 +56,7 @@ fn write_files(transactions: &[Transaction], path: &Path) -> Result<(), Box<dyn 
         let kind = if is_end { "ok" } else { "invoke" };
         write!(edn, "{{:type :{kind}, :process {session}, :f :txn, :value [")?;
         for op in ops {
+            // A read has no value until it ends. The initial value, 0, is written as `nil`.
             let is_known = op.is_write || (is_end && op.value > 0);
             let value = if is_known { op.value.to_string() } else { "nil".to_owned() };
             write!(edn, "[:{} {} {value}]", function(op), op.key)?;

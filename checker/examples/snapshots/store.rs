@@ -73,6 +73,7 @@ pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
         while ops.len() < settings.operations.min(keys) {
             let share = random.fraction();
             let is_write = random.fraction() < 0.5;
+            // With hot keys, the logarithm of the key is uniform, so the low keys get most operations.
             let key =
                 if is_hot { (keys as f64 + 1.0).powf(share) - 1.0 } else { share * keys as f64 };
             let key = key as usize;

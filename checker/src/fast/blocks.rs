@@ -191,6 +191,7 @@ fn arrange_all(
     if !mismatches_always_fit && sources.policy == AmbiguityPolicy::Decline {
         return Err(NoOrder::Declined(order::SEVERAL_ORDERS));
     }
+    // The history is legal, and the caller did not ask for the order.
     if mismatches_always_fit && !certify {
         return Ok(Vec::new());
     }

@@ -148,6 +148,7 @@ impl AppendOnlyHistory {
         budget: &mut Budget<'_>,
     ) -> Result<Result<Vec<u32>, Conflict>, Halt> {
         budget.spend((self.elements + self.reads.len()) as u64)?;
+        // Positions that only ignored reads show are left out.
         let kept = (0..).zip(&self.reads).filter(|(place, _)| is_kept(*place));
         let longest = kept.map(|(_, read)| read.length).max().unwrap_or(0);
         let mut sweep = Sweep {

@@ -169,6 +169,7 @@ impl<'a, T: Ord> ListHistory<'a, T> {
             match append {
                 Some(append) if positions[append] == longest.len() => positions[append] = position,
                 _ => {
+                    // The element was never appended, or is a duplicate.
                     let append = append.map(|append| self.appends.span(append));
                     let first = self.reads.iter().find(|(_, shown)| shown.len() > position);
                     let read = first.map(|(span, _)| *span);

@@ -95,6 +95,7 @@ fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding>
     let mut last: Option<Hold> = None;
     for OwnerCall { action, span, .. } in calls {
         match (*action, &mut last) {
+            // An acquire of unknown outcome could only block others, so assume that it did not happen.
             (Action::Acquire(_), _) if !span.answered => {}
             (Action::Acquire(_), Some(Hold { acquire, release: None, .. })) => {
                 return Err(illegal("lock", [*acquire, *span]));
@@ -103,6 +104,7 @@ fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding>
                 holds.extend(last);
                 last = Some(Hold { token, acquire: *span, release: None });
             }
+            // A release can only allow more acquires, so assume that it happened even without an answer.
             (Action::Release, Some(Hold { release: release @ None, .. })) => *release = Some(*span),
             (Action::Release, _) if !span.answered => {}
             // The owner released a lock that it did not hold.

@@ -193,6 +193,7 @@ fn different_items<T: Value>(
     for (item, dequeue) in taken_by_unknown {
         history.items[item as usize].dequeue = Some(dequeue);
     }
+    // The lost items have their dequeues now. Any item that is still untaken stays forever.
     let Some(instants) =
         OccupiedTimes::new(&history, NEVER, budget)?.empty_instants(&history, budget)?
     else {

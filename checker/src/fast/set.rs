@@ -196,6 +196,7 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
             if !self.initial.is_subset(elements) {
                 return Ok(Err(vec![read]));
             }
+            // The chain is already ordered by inclusion, so only the two neighbours need a comparison.
             let below = chain.range(..=elements.len()).next_back().map(|(_, below)| *below);
             let above = chain.range(elements.len()..).next().map(|(_, above)| *above);
             if let Some(below) = below.filter(|(_, smaller)| !smaller.is_subset(elements)) {

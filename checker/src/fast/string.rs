@@ -194,6 +194,7 @@ fn is_legal(calls: &[Call<Text>], order: &[u32], budget: &mut Budget<'_>) -> Res
                 answered += 1;
                 latest_start <= answer.end && string.is_valid_step(&call.op, &answer.ret)
             }
+            // Of the calls of unknown outcome, only changes may be in the order.
             None => string.invoke(&call.op) == Ret::Done,
         };
         latest_start = latest_start.max(call.start);

@@ -151,6 +151,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                 (Op::Dequeue, None) => items.unknown_dequeues.push(place),
                 (Op::Drain | Op::LastDrain, None) => items.unknown_drains.push(place),
                 (Op::Dequeue, Some(Ret::Item(item))) => {
+                    // A null answer takes no item and is not recorded.
                     items.takes.extend(item.iter().map(|item| Take { item, end, place }));
                 }
                 (Op::Drain | Op::LastDrain, Some(Ret::Items(shown))) => {
@@ -316,6 +317,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         mut items: Vec<&'a T>,
         budget: &mut Budget<'_>,
     ) -> Result<BTreeSet<u32>, Halt> {
+        // A dequeue or drain of unknown outcome may have taken any item.
         let mut proof: BTreeSet<u32> =
             self.unknown_dequeues.iter().chain(&self.unknown_drains).copied().collect();
         let mut known: BTreeSet<&T> = items.iter().copied().collect();

@@ -149,6 +149,7 @@ fn rearrange<S: Spec>(
     let count = window.len();
     budget.spend((count * count) as u64 / 16)?;
 
+    // One bit for each call of the window.
     let all = u128::MAX >> (MOST_CALLS - count);
     let mut visited: Table<(u128, S), ()> = Table::default();
     // For each depth: the state, the set of calls done, and the next call to try.
@@ -164,6 +165,7 @@ fn rearrange<S: Spec>(
         }
 
         let item = *next;
+        // After too many steps, this unwinds the whole path, and the window stays as it is.
         if item >= count || steps > MOST_STEPS {
             path.pop();
             chosen.pop();

@@ -83,6 +83,7 @@ fn decide_keys(mut keys: Vec<Key>, clients: Vec<u64>) -> Report {
     let operations = clients.len();
     let illegal = lock_ignoring_poison(&progress.illegal).take();
     let undecided = std::mem::take(&mut *lock_ignoring_poison(&progress.undecided));
+    // The threads finish in any order. Choosing by key makes the report repeatable.
     let first_undecided = undecided.into_iter().min_by(|a, b| a.key.cmp(&b.key));
     let outcome = match (illegal, first_undecided) {
         (Some((key, calls)), _) => Outcome::Invalid(IllegalKey::new(key, calls, clients)),
@@ -126,6 +127,7 @@ impl Progress {
 
         match decision {
             Decision::Valid { .. } => {}
+            // `Unproven` is illegal too: it only lacks the counterexample, which was not asked for.
             Decision::Invalid { .. } | Decision::Unproven => {
                 self.failed.store(true, Ordering::Relaxed);
                 lock_ignoring_poison(&self.illegal).get_or_insert((key, history.into_calls()));

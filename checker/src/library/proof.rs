@@ -242,8 +242,10 @@ fn objection_after(
     let mut space = history.calls.state_space(1);
     let mut state = 0;
     for &place in order.iter().take_while(|place| **place != culprit) {
+        // An answer at `end` or later was unknown when `order` was found, so the order need not give it.
         let use_answer = history.span(place).end.is_some_and(|answered| answered < end);
         let (successors, _) = space.successors(state, place, use_answer);
+        // Give up unless the state after the call is certain.
         let [next] = successors[..] else { return None };
         state = next;
     }

@@ -205,6 +205,7 @@ impl<S: Clone + PartialEq> Frontier<S> {
     /// Removes the bits in `removed` from the used calls of every configuration. The rest of the
     /// `unknown` bits move down, so that they have no gaps.
     fn remove_used_bits(&mut self, removed: &[u64], unknown: usize) {
+        // The used calls follow the done and the hidden calls, which take `self.words` each.
         let used_offset = 2 * self.words;
         let width = self.width();
         let kept_bits = || (0..unknown as u32).filter(|bit| !has(removed, *bit));

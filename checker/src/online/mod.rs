@@ -200,6 +200,7 @@ impl<S: Spec> Checker<S> {
             Notice::Fail { process } => self.end_call(process, OutcomeSoFar::Failed),
             Notice::Unknown { process } => {
                 self.end_call(process, OutcomeSoFar::Unknown)?;
+                // The call may still take effect at any time, so its process may start no other.
                 self.retired_processes.insert(process.into());
                 Ok(())
             }

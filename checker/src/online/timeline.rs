@@ -142,6 +142,7 @@ impl<S: SequentialSpec> Timeline<S> {
                     self.free_entry(id);
                     return Some(NextEvent::Return(bit));
                 }
+                // The outcome of this call is not known yet, so it holds back all later events.
                 (
                     Event::Invoke(_),
                     CallEntry::Pending(PendingCall { outcome: OutcomeSoFar::Open, .. }),

@@ -144,6 +144,7 @@ impl Problem {
 
         while let Some(state) = states_to_check.pop() {
             let StateUse { writers, last_writer, needed, .. } = uses[state as usize];
+            // The initial state needs no writer.
             let needs_its_only_writer = writers == 1 && needed != NEVER && state != self.initial;
             if !needs_its_only_writer {
                 continue;
@@ -152,6 +153,7 @@ impl Problem {
             let row = &mut self.rows[last_writer as usize];
             let is_known = row.answered && !row.inferred;
             let started = history.span(row.call).start <= needed;
+            // A call cannot be the origin of the state if it started too late, or needs that state itself.
             if is_known || !started || row.needs == Precondition::Exactly(state) {
                 continue;
             }

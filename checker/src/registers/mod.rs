@@ -102,6 +102,7 @@ pub fn missing_write(
         let order = WriteOrder { is_shared: false, has_real_time: true };
         convergence::lost_write(execution, order, &mut budget)
     })?;
+    // `judge` may also report anomalies that violate every model. They are not asked for here.
     Ok(found.filter(|anomaly| anomaly.kind == AnomalyKind::Lost))
 }
 

@@ -36,6 +36,8 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
             return Some(Anomaly::of_read(AnomalyKind::Premature, read, source, vec![step]));
         }
 
+        // The candidates: the latest write by real time, the reader's previous write, and the write that
+        // follows the source in its session.
         let possible_overwrites = [
             index.latest_ended_before(access.key, access.start),
             index.own_write_before[read as usize],

@@ -120,6 +120,7 @@ impl<'a> Search<'a> {
         let mut first_reader = vec![NONE; count];
         let mut next_reader = vec![NONE; count];
         let mut end_ranks = vec![NONE; count];
+        // Go backwards, because each reader is put at the head of its list.
         for (rank, place) in by_end.iter().enumerate().rev() {
             end_ranks[*place as usize] = rank as u32;
             let access = execution.at(*place);

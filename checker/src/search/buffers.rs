@@ -34,6 +34,7 @@ const MOST_BYTES: u64 = 1 << 18;
 impl Search<'_> {
     /// Returns the allocations of this search, so that the next one can reuse them.
     pub(super) fn into_buffers(self) -> SearchBuffers {
+        // Large buffers are freed, so that one hard search does not hold its memory for the later ones.
         if self.memo.bytes() + self.bytes() > MOST_BYTES {
             return SearchBuffers::default();
         }

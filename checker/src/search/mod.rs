@@ -584,6 +584,7 @@ impl<'a> Search<'a> {
     /// the order, that call must come earlier: right before the write that overwrote its value.
     fn order(&self) -> Vec<u32> {
         let mut order: Vec<u32> = Vec::with_capacity(self.path.len());
+        // The position in `order` of the last blind write, which is one that ignores the previous state.
         let mut last_blind = 0;
         for &(place, absorbed) in &self.path {
             let row = self.row(place);

@@ -108,6 +108,7 @@ impl<T: Value + Ord> SequentialSpec for UnorderedQueue<T> {
                 Ret::Done
             }
             Op::Dequeue => {
+                // Any item may have been taken, or none. So all stay, and a final drain may miss one more.
                 self.unknown_dequeues += 1;
                 Ret::Item(self.items.keys().next().cloned())
             }

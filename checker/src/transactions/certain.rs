@@ -29,6 +29,7 @@ pub(super) fn with_reads(
 
     for (place, txn) in (0..count).zip(transactions) {
         for read in accesses.map_or(&[][..], |accesses| accesses.reads(place)) {
+            // A read of the initial state or of the transaction's own write depends on no other transaction.
             if read.writer != INITIAL && read.writer != place {
                 graph.connect(read.writer, place, Kind::Read, read.key);
             }

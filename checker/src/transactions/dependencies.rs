@@ -102,6 +102,7 @@ impl Dependencies<'_> {
             return is_met(txn) && (next_moment == first_tail || is_met(next_moment));
         }
 
+        // A transaction that did not commit has no successors.
         if !self.versions.committed[vertex as usize] {
             return true;
         }

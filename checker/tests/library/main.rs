@@ -149,7 +149,10 @@ fn the_check_stops_at_the_first_key_that_fails() {
     // Every key fails, so each thread tries only one. All keys would need 10,000 steps.
     let report = check(&Counted, draws((0..10_000).map(|key| (key, 0))));
     assert_eq!(report.verdict(), Verdict::Invalid);
-    assert!(STEPS.load(Ordering::Relaxed) < 5_000);
+    assert!(
+        STEPS.load(Ordering::Relaxed) < 5_000,
+        "the bound is loose, because the number of threads varies"
+    );
 }
 
 #[test]

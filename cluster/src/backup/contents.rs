@@ -39,7 +39,9 @@ impl Contents {
             }
             Part::End(crc) if *crc != self.crc => return Err("the checksum of the state is wrong"),
             Part::End(_) if !self.has_state => self.has_state = true,
+            // Entries may come at any point after the head, also between the blocks of the state.
             Part::Entries(batch) => {
+                // Check all entries first, so that an error changes nothing.
                 for (entry, distance) in batch.entries.iter().zip(1_u64..) {
                     let expected_index = self.last.index.checked_add(distance);
                     if expected_index != Some(entry.index) {

@@ -198,6 +198,7 @@ fn refuse_used(data: &Path) -> Result<(), BackupError> {
         Ok(false) => return Ok(()),
         Ok(true) => "is not empty",
         Err(error) => match error.kind() {
+            // A dangling symbolic link is also "not found", but its name is taken.
             io::ErrorKind::NotFound if !data.is_symlink() => return Ok(()),
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => "is not a directory",
             _ => return Err(BackupError::io("restore into", data)(error)),

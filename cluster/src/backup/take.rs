@@ -108,6 +108,7 @@ pub async fn take(
     };
     match result {
         Ok(()) => writer.run(close).await,
+        // An archive that is behind is still a valid backup, so it is closed too.
         Err(error @ BackupError::Behind { .. }) => {
             writer.run(close).await?;
             Err(error)

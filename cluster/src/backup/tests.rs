@@ -93,6 +93,7 @@ fn remains(data: &Path, id: u64) -> Remains {
 fn every_archived_revision_is_the_state_that_the_cluster_had() {
     let (_folder, path) = backup(true);
     let summary = verify(&path, |_| {}).unwrap();
+    // The two keys are those of the copied state: `lock` and `a`.
     assert_eq!((summary.first_revision, summary.last_revision, summary.keys), (FIRST, LAST, 2));
     assert_eq!(summary.bytes, fs::metadata(&path).unwrap().len());
 
@@ -305,7 +306,11 @@ fn a_salvage_takes_the_cluster_id_from_the_directory() {
     let configuration = Arc::new(Configuration::of([1]));
     let snapshot = Snapshot { last: Position { term: 1, index: LAST }, configuration };
     found(Arc::new(Directory::open(&data).unwrap()), 1, 7, &snapshot, &state_at(LAST)).unwrap();
-    assert_eq!(salvage(&data, 1, &folder.path().join("salvaged")).unwrap().cluster, 7);
+    assert_eq!(
+        salvage(&data, 1, &folder.path().join("salvaged")).unwrap().cluster,
+        7,
+        "the directory was founded for cluster 7"
+    );
 }
 
 #[test]
@@ -348,9 +353,13 @@ fn a_directory_is_reported_only_if_it_survives_a_power_failure() {
 #[test]
 fn a_torn_copy_mixes_two_states() {
     let mut torn = state_at(FIRST);
+    // Revisions 5 and 6 have written both `b` and `a`.
     let later = state_at(6);
     let piece = crc32c::crc32c(b"b") % 64;
-    assert!(torn.read_piece_from(&later, piece, 64) && !torn.read_piece_from(&later, piece, 64));
+    assert!(
+        torn.read_piece_from(&later, piece, 64) && !torn.read_piece_from(&later, piece, 64),
+        "reading the same piece again changes nothing"
+    );
     assert_eq!(
         (torn.read(b"a"), torn.read(b"b")),
         (Some("1".into()), Some("2".into())),

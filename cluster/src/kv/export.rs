@@ -271,6 +271,7 @@ impl Import {
             PAIR => {
                 let key = take_field(rest)?;
                 let stored = StoredValue::decode(rest)?;
+                // The leases are exported before the keys, so this lease must have been read already.
                 if !self.keys.leases.exists(stored.lease) {
                     return None;
                 }

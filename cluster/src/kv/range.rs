@@ -84,6 +84,7 @@ impl Keys {
         let mut result = RangeResult::default();
         let mut size = 0;
         for (key, stored) in self.map.range::<_, Bytes>((Bound::Included(start), end)) {
+            // The size is checked before an entry is added, so even a large first entry is returned.
             if result.entries.len() == limit || size >= RANGE_BYTES {
                 result.more = true;
                 break;

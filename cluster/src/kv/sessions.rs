@@ -144,6 +144,7 @@ impl Sessions {
             session.floor = acknowledged;
         }
 
+        // The last answer stays even if it exceeds the size limit alone.
         while session.answers.len() > ANSWERS_MAX
             || (session.bytes > SESSION_BYTES_MAX && session.answers.len() > 1)
         {

@@ -143,6 +143,7 @@ mod tests {
         let envelope = Envelope { body: Some(Body::Append(append)), ..Default::default() };
 
         let bytes = encode_envelope(&envelope);
+        // The commands have their limit, and the rest of the entries takes less than that.
         assert!(bytes.len() < 2 * COMMAND_BYTES, "{}", bytes.len());
 
         let Some(Tapped::Envelope(Envelope { body: Some(Body::Append(kept)), .. })) =

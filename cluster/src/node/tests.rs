@@ -543,6 +543,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
 
     let disk = MemoryDisk::new();
     let node = Node::start_with(&disk, Duration::from_secs(3600), 0);
+    // The proxy breaks the connection after `most` bytes, and counts the bytes in `passed`.
     let most = Arc::new(AtomicU64::new(size / 4 * 3));
     let passed = Arc::new(AtomicU64::new(0));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
@@ -579,6 +580,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
         sleep(Duration::from_millis(20)).await;
     }
     let all = passed.load(Relaxed);
+    // Starting again from the beginning would take 1.75 times the size.
     assert!(all > size && all < size + size / 2, "{all} bytes for a snapshot of {size}");
 
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();

@@ -108,6 +108,7 @@ impl Raft {
         }
 
         let RoleState::PreCandidate(votes) = &mut self.role_state else { return };
+        // A pre-vote is for the next term. An answer for any other term is outdated.
         if term != self.hard_state.term + 1 {
             return;
         }
@@ -199,6 +200,7 @@ impl Raft {
             change: None,
         }));
 
+        // A leader uses the election timer to check that a quorum still answers.
         effects.push(Effect::SetTimer(Timer::Election));
         effects.push(Effect::SetTimer(Timer::Heartbeat));
 

@@ -233,6 +233,7 @@ mod tests {
         gate.hold(DeferredAction::CountOwnVote);
 
         let mut rebased = gate.clone();
+        // Ticket 2 is durable and becomes 0, so ticket 3 becomes 1. A second renumbering subtracts nothing.
         assert_eq!(
             (rebased.renumber(), rebased.durable_if_outstanding(), rebased.renumber()),
             (2, Some(0), 0)

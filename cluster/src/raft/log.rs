@@ -187,6 +187,7 @@ mod tests {
 
     #[test]
     fn ranges_never_leave_the_log() {
+        // The numbers are the terms of the entries. `between` excludes its first bound.
         let mut log = log(&[1, 1, 3]);
         let indexes =
             |entries: &[Entry]| entries.iter().map(|entry| entry.index).collect::<Vec<_>>();
@@ -255,7 +256,11 @@ mod tests {
             [None, Some(4), Some(4), None],
             "the base keeps its term"
         );
-        assert_eq!([3, 4, 5].map(|index| log.first_of_term_at(index)), [3, 4, 5]);
+        assert_eq!(
+            [3, 4, 5].map(|index| log.first_of_term_at(index)),
+            [3, 4, 5],
+            "term 4 began at the base, but its first entry in the log is 4"
+        );
         assert_eq!(log.last_not_after(4, 9), 4);
         assert_eq!(log.last_not_after(4, 2), 2, "nothing is known of what is before the base");
 

@@ -78,6 +78,7 @@ impl Raft {
 
         let membership = Membership::recovered(&config, snapshot.as_ref(), &log, rules);
         let log = Log::recovered(base, log);
+        // Only the snapshot is known to be committed. The node learns the rest from a leader.
         let mut raft = Raft {
             gate: DurabilityGate::new(log.last().index),
             config,

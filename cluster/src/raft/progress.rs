@@ -279,6 +279,7 @@ mod tests {
         let limits = Limits::default();
         let mut progress = FollowerProgress::new(5);
         progress.await_snapshot(30);
+        // An answer to an older append does not end the wait for the snapshot at index 30.
         progress.accepted(6);
         progress.heartbeat_answered();
         assert!(!progress.can_send(40, &limits) && progress.awaited_snapshot() == Some(30));

@@ -324,7 +324,11 @@ mod tests {
             "node 3 stays a member until the joint configuration ends"
         );
 
-        assert_eq!(with.with_change(&Change::Remove { id: 4 }).unwrap(), three);
+        assert_eq!(
+            with.with_change(&Change::Remove { id: 4 }).unwrap(),
+            three,
+            "removing a learner needs no joint configuration"
+        );
 
         for nonsense in [
             Change::AddLearner { id: 0, address: "".into() },

@@ -258,6 +258,7 @@ impl Raft {
             }
         }
 
+        // Entries after `matched` may differ from the leader's, so they must not be committed.
         self.commit_up_to(commit.min(matched), effects);
         let answer = self.message(from, Body::AppendAccepted { matched });
         self.when_durable(DeferredAction::Send(answer), effects);

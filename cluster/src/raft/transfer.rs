@@ -106,6 +106,7 @@ impl Raft {
         effects: &mut Effects<'_>,
     ) {
         match transfer {
+            // The target has probably begun its election. The outcome is reported later.
             Some(Transfer { tag, sent_timeout_now: true, .. }) if is_new_term => {
                 self.handed_over = Some(tag)
             }

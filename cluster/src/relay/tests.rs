@@ -239,10 +239,11 @@ fn followers_that_no_relay_reaches_get_their_entries_directly_for_a_while() {
 fn a_slow_link_at_the_leader_does_not_end_the_relaying() {
     let mut cluster = Cluster::new(9, 1);
     cluster.write(100);
+    // First only the leader's messages are slow, and then all messages.
     for delay in [|from, _| Some(if from == 1 { 80 } else { 1 }), |_, _| Some(40)] as [Delay; 2] {
         cluster.delay = delay;
         cluster.write(1000);
-        assert!(cluster.copies() < 2);
+        assert!(cluster.copies() < 2, "with one relay, the leader sends each entry about once");
     }
     assert!(cluster.chosen.len() <= 2, "{:?}", cluster.chosen);
 }
@@ -357,8 +358,10 @@ fn a_learner_refuses_a_read_that_no_quorum_confirms() {
     cluster.idle(5);
     assert_eq!(std::mem::take(&mut cluster.reads), [refused(2)], "node 2 does not lead");
 
+    // Only the links 1-4 and 2-3 work, so the leader hears the learner but no other voter.
     cluster.delay = |from, to| (from + to == 5).then_some(1);
     cluster.layer(4).read(vec![8], 1, Micros::MAX);
+    // 25 ms have passed: 20 while the cluster started, and 5 above.
     assert_eq!(cluster.layer(4).next_deadline(), Some((25 + ELECTION_MS) * 1000));
     cluster.idle(ELECTION_MS);
     assert_eq!(cluster.reads, [refused(1)]);
@@ -385,6 +388,7 @@ fn a_lagging_learner_refuses_reads_at_once_until_it_has_caught_up() {
     let refusal = |tag| Output::Read(Effect::ReadFailed { tag, reason });
     let request = |request| Output::Send(1, Packet::ReadIndexRequest { request });
 
+    // The last argument is the deadline of the read. `layer` numbers the requests from 7.
     learner.read(vec![1], 1, 50);
     learner.set_clock(50);
     assert_eq!(learner.flush(0), [request(7), refusal(1)]);

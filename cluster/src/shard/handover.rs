@@ -110,6 +110,7 @@ impl Machine {
         match (step, outgoing) {
             (HandoverStep::Progress, _) => return Response::Needs(self.incoming.clone()),
             (HandoverStep::Load { from, to, items }, _) => {
+                // Only the expected piece is loaded, so a repeated one changes nothing.
                 if *from == self.incoming {
                     items.iter().for_each(|item| self.insert(item.clone()));
                     self.incoming = to.clone();

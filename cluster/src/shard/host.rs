@@ -125,6 +125,7 @@ impl Host {
                 replica.piece_taken(from, (index, count), context);
             }
             (Some(replica), Letter::Queueing(_, id)) => replica.keep_prepared(id, context),
+            // This node has no replica of the group, so the caller must try another node.
             (None, Letter::Call(_, id, _)) => {
                 context.send(from, Letter::Reply(id, Err(Refusal::NotLeader(None))));
             }

@@ -192,6 +192,7 @@ impl Machine {
         bugs: &mut SeededBugs,
     ) -> Response {
         if !self.prepared.contains_key(&id) {
+            // A late prepare takes no locks, because its transaction is over and would never release them.
             if self.finished.contains(id) {
                 return Response::Finished;
             }
@@ -215,6 +216,7 @@ impl Machine {
             self.finished.insert(id);
         }
 
+        // A retry of the client gets the stored answer, and is not executed again.
         if let Some(response) = self.sessions.look_up(*session) {
             return response;
         }

@@ -186,6 +186,7 @@ impl Locks {
         others: impl IntoIterator<Item = &'a Locks>,
     ) -> bool {
         let blocks = |writer: &Locks, other: &Locks| {
+            // If any written key is in the range, then the first one from its start on is.
             let has_written_key = |range: &KeyRange| {
                 writer
                     .writes

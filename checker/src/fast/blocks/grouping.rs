@@ -108,6 +108,7 @@ impl Blocks {
         }
 
         for (place, call) in (0_u32..).zip(&history.calls) {
+            // A write that replaces no particular value begins a block. A cas joins the block of its source.
             let starts_block = sources.happened[place as usize]
                 && call.leaves().is_some()
                 && sources.of[place as usize] == NONE;
@@ -116,6 +117,7 @@ impl Blocks {
             }
         }
 
+        // A cas that no block has reached descends from no write, so its sources form a cycle.
         match cas_left {
             0 => Ok(blocks),
             _ => Err(NoOrder::Illegal(blocks.find_cas_cycle(history, sources))),

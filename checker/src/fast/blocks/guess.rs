@@ -63,6 +63,7 @@ pub(super) fn choose_sources(
     for read in &blocks.reads {
         let source = read.sources[read.chosen];
         sources.of[read.place as usize] = source;
+        // A write of unknown outcome has happened if a read saw it. The initial state has no entry.
         if let Some(happened) = sources.happened.get_mut(source as usize) {
             *happened = true;
         }
@@ -325,6 +326,7 @@ impl GuessedBlocks {
 
             // The hash picks a rival pseudo-randomly, but the same one in every run.
             let rival = rivals[hash(moves as u64, &[]) as usize % rivals.len()];
+            // One move may not end all conflicts of this block, so check it again later.
             waiting.push_back(block);
             if let Some(best) = self.best_move([block, rival], moves, &tabu, budget)? {
                 let read = &mut self.reads[best.read as usize];
@@ -371,6 +373,7 @@ impl GuessedBlocks {
                 }
 
                 let without = self.zone_without(from, read);
+                // A block whose write has an unknown outcome disappears with its last read.
                 let from_survives = self.happened[from as usize] || self.members[&from].len() > 1;
                 let remainder = from_survives.then_some(without);
                 for chosen in 0..self.reads[read as usize].sources.len() {

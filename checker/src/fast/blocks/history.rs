@@ -127,6 +127,7 @@ fn kind(effect: Effect) -> Option<CallKind> {
     Some(match (effect.needs(), effect.leaves()) {
         (Precondition::Nothing, Postcondition::Unchanged) => CallKind::Free,
         (Precondition::Exactly(state), Postcondition::Unchanged) => CallKind::Reader(state),
+        // A cas that writes the value that it expects changes nothing.
         (Precondition::Exactly(from), Postcondition::Always(to)) if from == to => {
             CallKind::Reader(from)
         }

@@ -40,6 +40,7 @@ pub(super) fn order(
 ) -> Result<Vec<u32>, NoOrder> {
     budget.spend(4 * history.calls.len() as u64)?;
     let base = order_without_mismatches(history, sources, blocks, arranged);
+    // Mismatches and free calls belong to no block. They change nothing, so each is placed on its own.
     let mut inserted: Vec<(usize, u64, u32)> = Vec::new();
     for (place, call) in (0_u32..).zip(&history.calls) {
         let avoided = match call.kind() {
@@ -104,6 +105,7 @@ fn order_without_mismatches(
     for block in arranged {
         let mut source = blocks.heads[*block as usize];
         while source != NONE {
+            // The initial state has no call.
             let write = history.calls.get(source as usize);
             let state = write.and_then(RegisterCall::leaves).unwrap_or(INITIAL_STATE);
             let mut push = |call: u32| {

@@ -154,6 +154,7 @@ impl SourceFinder<'_> {
         };
 
         self.sources.of[place as usize] = source;
+        // The initial state has no entry in `happened`.
         if let Some(happened) = self.sources.happened.get_mut(source as usize)
             && !*happened
         {

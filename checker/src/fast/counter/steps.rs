@@ -110,6 +110,7 @@ pub(super) fn assign(
 ) -> Result<Result<Assignment, Conflict>, Halt> {
     let greatest = reads.iter().enumerate().max_by_key(|(_, read)| read.value);
     let steps = match greatest {
+        // A read that counts more adds than exist is illegal on its own.
         Some((place, read)) if read.value > adds.len() as u64 => {
             return Ok(Err(Conflict { first: place as u32, second: None }));
         }

@@ -35,6 +35,7 @@ impl OccupiedTimes {
             budget.spend(1)?;
             let (from, until) = occupied.presence_interval(history, *item);
             match occupied.union.last_mut() {
+                // There is no moment at which this item was certainly in the queue.
                 _ if until <= from => {}
                 Some((_, last)) if from < *last => *last = until.max(*last),
                 _ => occupied.union.push((from, until)),

@@ -192,6 +192,7 @@ impl<'a> MatchSearch<'a> {
             let place = step as usize;
             match (steps[place].kind, is_end) {
                 (StepKind::Put(_), true) => search.rank_by_end[place] = search.by_end.push(0, step),
+                // Only enqueues are listed by their end, and an empty answer needs no list.
                 (_, true) | (StepKind::Empty, _) => {}
                 (StepKind::Put(item), false) => {
                     let puts = match steps[place].end {
@@ -327,6 +328,7 @@ impl<'a> MatchSearch<'a> {
 
         let Some((_, put, removals)) = best else {
             if self.use_unknown_drain(now, budget)? {
+                // The drain has changed the queue, so try again, this time without a random choice.
                 return self.match_dequeue(now, take, 0, random, budget);
             }
             self.blame(&[take]);
@@ -360,6 +362,7 @@ impl<'a> MatchSearch<'a> {
     /// Returns the enqueues of an item that its next dequeue could have taken.
     fn choices(&mut self, now: u32, item: u32, budget: &mut Budget<'_>) -> Result<Vec<u32>, Halt> {
         let mut choices = Vec::new();
+        // An enqueue that started after another unused one had ended is behind that one in the queue.
         let mut first_end = now;
         for put in self.puts.unused(item, &self.is_used) {
             budget.spend(1)?;
@@ -372,6 +375,7 @@ impl<'a> MatchSearch<'a> {
                 choices.push(*put);
             }
         }
+        // Enqueues of unknown outcome never end, so the first to start is as good as any later one.
         let unknown = self.unknown_puts.unused(item, &self.is_used).first();
         choices.extend(unknown.filter(|put| self.steps[**put as usize].start < now));
         Ok(choices)

@@ -94,6 +94,7 @@ fn clip(
     for ItemSpans { enqueue, dequeue } in &history.items {
         budget.spend(1)?;
         let (start, end) = dequeue.map_or((NEVER, NEVER), |dequeue| (dequeue.start, dequeue.end));
+        // An item cannot leave the queue before its enqueue has started.
         let start = start.max(enqueue.start);
         let epoch = epoch_ends.partition_point(|epoch_end| *epoch_end < start);
         let end = epoch_ends.get(epoch).copied().unwrap_or(NEVER).min(end);

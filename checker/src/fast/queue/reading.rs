@@ -37,6 +37,7 @@ pub(super) fn read<T: Value>(
                 if !reader.add_enqueue(item, span) {
                     return Ok(Err("an item is enqueued more than once"));
                 }
+                // An answer of the wrong kind is illegal on its own.
                 if ret.is_some_and(|ret| *ret != Ret::Done) {
                     reader.add_contradiction(span.end, vec![span.place]);
                 }

@@ -81,6 +81,7 @@ impl Operations {
         };
 
         let mut operations = Self { initial: initial.0.len(), ..Self::default() };
+        // The initial items act as enqueues that belong to no call.
         for item in &initial.0 {
             let kind = OperationKind::One(StepKind::Put(number(item)));
             operations.list.push(Operation { place: NO_CALL, start: 0, end: 0, kind });
@@ -341,6 +342,7 @@ fn split_into_steps(
         }
     };
 
+    // A drain is one dequeue for each of its items, followed by an empty answer.
     for operation in &operations.list[operations.initial..] {
         match operation.kind {
             OperationKind::One(kind) => add_step(kind, operation, None),

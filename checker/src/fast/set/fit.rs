@@ -482,6 +482,7 @@ impl<'a> OrderFitter<'a> {
                 placed.push(PlacedCall { at: change.at, is_after_changes: false, call });
             }
 
+            // An answered call that changed nothing needs a moment too. An unanswered one is left out.
             for (requirement, used) in requirements.iter().zip(used) {
                 if used || !requirement.answered {
                     continue;

@@ -47,6 +47,7 @@ impl<'a> Refuter<'a> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<u32>>, Halt> {
         let initial = self.history.initial[element as usize];
+        // `own` holds the adds, removes and `contains` calls of this element.
         let own = self.requirements[element as usize];
         budget.spend((own.len() + self.reads.len()) as u64)?;
         let mut answers = self.answers_about(element);
@@ -54,6 +55,7 @@ impl<'a> Refuter<'a> {
             own.iter().filter(|requirement| requirement.changes).copied().collect();
         all.extend(&answers);
         let Some(time) = illegal_at(initial, &all) else { return Ok(None) };
+        // Answers that end after the contradiction is evident are not needed.
         answers.truncate(answers.partition_point(|requirement| requirement.end <= time));
         let Some(answers) = self.needed_answers(element, answers, budget)? else { return Ok(None) };
         Ok(Some(self.complete_proof(element, &answers, budget)?))

@@ -116,6 +116,7 @@ impl<'a> ObservedStates<'a> {
         // The state that `parts` leads to, or `None` if no read so far has shown it.
         let mut state = Some(EMPTY);
         loop {
+            // `EMPTY` in `next` means that the state has no known successor.
             let successor =
                 state.map(|state| self.next[state as usize]).filter(|next| *next != EMPTY);
             let text = successor.and_then(|next| self.get(next)).map(|entry| entry.text);

@@ -107,6 +107,7 @@ pub(crate) fn find(
         let hidden_before = mutators.hidden_before(read);
         let visible = mutators.overlapping(hidden_before.unwrap_or(0), read.end);
         budget.spend(1 + visible.len() as u64)?;
+        // The initial string is visible only if no write certainly replaced it before the read.
         let sees_initial = hidden_before.is_none();
         if !is_explained(read, string, &visible, sees_initial, budget)? {
             return Ok(Some(visible.iter().map(|other| other.span).chain([read]).collect()));

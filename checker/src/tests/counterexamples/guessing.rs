@@ -74,6 +74,7 @@ fn a_guess_too_large_to_confirm_is_no_verdict() {
 /// the read.
 #[test]
 fn sixty_calls_are_confirmed_and_one_more_is_not() {
+    // The compare-and-set from 57 is the 58th. It is the one that makes the read stale.
     let most = chained(57);
     assert_eq!(most.ruling, Verdict::Invalid, "{most:?}");
     assert_eq!(most.violations[0].operations.len(), 60);

@@ -145,7 +145,7 @@ fn large_histories_have_orders_that_replay() {
 #[test]
 fn an_early_add_is_not_counted_late() {
     let calls = [add(0, 100), read(10, 10, 1), add(50, 51), read(60, 60, 1)];
-    assert_eq!(proof(&calls), [0, 1, 2, 3]);
+    assert_eq!(proof(&calls), [0, 1, 2, 3], "the proof needs all four calls");
 }
 
 fn proof(calls: &[Call<Counter>]) -> Vec<u32> {

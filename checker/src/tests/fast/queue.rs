@@ -165,6 +165,7 @@ fn proof(calls: &[Call<Plain>]) -> Vec<u32> {
 
 #[test]
 fn proofs_are_the_pattern() {
+    // A proof lists the positions of its calls. The calls 0 and 1 are legal, and must never be in it.
     let noise = [enqueue(1, 2, 90), dequeue(3, 4, Some(90))];
     let with = |calls: &[Call<Plain>]| proof(&[&noise, calls].concat());
 

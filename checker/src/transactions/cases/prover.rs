@@ -137,6 +137,7 @@ impl Prover<'_, '_> {
 
                 let Some(mut found) = self.refute(open.clone())? else { return Ok(None) };
                 let uses_supposition = found.suppositions.remove(&first_supposed_edge);
+                // The refutation holds without the supposition, so it rules out the opposite order too.
                 if !uses_supposition {
                     return Ok(Some(found));
                 }

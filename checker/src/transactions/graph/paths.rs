@@ -31,6 +31,7 @@ impl Paths {
 
         let mut open = BinaryHeap::from([Reverse((0, from))]);
         while let Some(Reverse((so_far, vertex))) = open.pop() {
+            // An outdated entry: a cheaper path to this vertex was found after it was queued.
             if so_far > found[vertex as usize].cost {
                 continue;
             }

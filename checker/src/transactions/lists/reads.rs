@@ -222,6 +222,7 @@ impl ListReads<'_> {
 
             let writer = |value| self.versions.odd_writer(*key, value);
             // The first version of the longest list that this read disagrees with.
+            // The 1 skips the first version of the key, which is the empty list.
             let disputed = self.versions.first[*key as usize] + first_difference as u32 + 1;
             let other_reader = self.versions.witness(*key, disputed);
             let rival_writers =

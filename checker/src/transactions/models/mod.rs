@@ -84,6 +84,7 @@ pub fn check_model(
     }
 
     let verdict = if !anomalies.is_empty() {
+        // A violation is certain even if other parts stayed undecided.
         undecided = None;
         Verdict::Invalid
     } else if undecided.is_some() {

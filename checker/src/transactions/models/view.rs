@@ -50,6 +50,7 @@ impl<'a> View<'a> {
             writers.dedup();
             chain_writers(committed, *key, writers, &mut hops);
         }
+        // The initial state is not a transaction, so it has no place in the order.
         hops.retain(|hop| hop.from != INITIAL);
 
         let order = guess_order(committed, &hops);

@@ -67,6 +67,7 @@ fn solve(
         Deductions { first: graph.edges.len(), list: Vec::new(), position: vec![0; graph.len()] };
     let sorted = loop {
         let sorted = graph.sort(|_| 0);
+        // The sort leaves out the vertices that are on a cycle.
         let has_cycle = sorted.len() < graph.len();
         if has_cycle {
             return deductions.contradiction(&graph, budget).map(Some);

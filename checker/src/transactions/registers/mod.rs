@@ -145,6 +145,7 @@ impl<'a> Registers<'a> {
         }
 
         let Some(visibility) = visibility else { return Ok(None) };
+        // An anomaly that is already recorded violates this level, so no search is needed.
         if findings.is_broken(level) {
             return Ok(None);
         }

@@ -141,6 +141,7 @@ impl RegisterReads {
             Outcome::Ok => {}
         }
 
+        // Only the writer itself may see a value that it overwrites later.
         if writer != txn && !is_final {
             self.add(AnomalyKind::G1b, (txn, key, value), [writer]);
         }

@@ -338,6 +338,7 @@ impl<'a, 'b> Solver<'a, 'b> {
         self.budget.spend(reason.path.len() as u64)?;
         while let Some(wrong) = reason.assumptions.pop() {
             self.has_backtracked = true;
+            // Withdraw this assumption and everything that was added after it.
             let Assumption { edges, otherwise } = self.assumptions.swap_remove(wrong);
             self.assumptions.truncate(wrong);
             self.order.graph.truncate(edges);
@@ -348,6 +349,7 @@ impl<'a, 'b> Solver<'a, 'b> {
             let Some(path) = self.against(otherwise)? else {
                 return self.add(otherwise, reason);
             };
+            // The alternative closes a cycle too, so go back to an earlier assumption.
             reason.path.extend(path);
             reason = self.reasons.trace(reason);
         }

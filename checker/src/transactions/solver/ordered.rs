@@ -61,6 +61,7 @@ impl OrderedGraph {
         if from == to {
             return Ok(Some(Vec::new()));
         }
+        // All edges lead forwards in the order, so no path leads back.
         if self.is_before(to, from) {
             return Ok(None);
         }

@@ -109,6 +109,7 @@ fn a_renewal_that_the_leader_had_not_seen_saves_the_lease() {
     let mut timers = LeaseTimers::default();
     timers.update(&mut store, 0);
     let due = timers.take_due(SECOND);
+    // Each pair is a lease and the index of the entry that last granted or renewed it.
     assert_eq!(due, [(1, 1), (2, 2)]);
 
     execute(&mut store, Action::RenewLease { lease: 1 });
@@ -116,6 +117,7 @@ fn a_renewal_that_the_leader_had_not_seen_saves_the_lease() {
         execute(&mut store, Action::EndLease { lease, renewed });
     }
 
+    // A token is the index of its entry: two grants, a renewal and two expiries come first.
     assert_eq!(
         execute(&mut store, acquire(1)),
         Answer::Acquired(6),
@@ -195,6 +197,7 @@ fn a_write_guarded_by_an_old_token_does_nothing() {
         }
     };
 
+    // A token is the index of its entry. The grants are entries 1 and 2, so this token is 3.
     execute(&mut store, acquire(1));
     assert!(write(&mut store, 3, "first"));
 
@@ -227,6 +230,7 @@ fn with_the_bug_release_ignores_token_a_lock_is_granted_twice() {
 #[test]
 fn with_the_bug_token_from_lease_the_next_holder_gets_a_smaller_token() {
     let mut store = with_leases(Bug::TokenFromLease.into());
+    // With the bug, the token is the ID of the lease instead of the index of the entry.
     assert_eq!(execute(&mut store, acquire(2)), Answer::Acquired(2));
     assert_eq!(execute(&mut store, release(2)), Answer::Released);
     assert_eq!(execute(&mut store, acquire(1)), Answer::Acquired(1));

@@ -130,6 +130,7 @@ fn a_range_is_read_in_order_up_to_its_limit() {
 #[test]
 fn commands_of_earlier_versions_leave_no_revisions() {
     let field = |text: &str| [&(text.len() as u32).to_le_bytes(), text.as_bytes()].concat();
+    // The 24 zero bytes are the session, the sequence and the acknowledged sequence.
     let command = |kind, fields: &[&str]| {
         [vec![kind], vec![0; 24], fields.iter().flat_map(|text| field(text)).collect()].concat()
     };

@@ -19,10 +19,12 @@ fn revisions(changes: &[Change]) -> Vec<Index> {
 #[test]
 fn a_watch_resumes_wherever_it_stopped() {
     let mut store = written(Bugs::NONE, 9);
+    // The revisions 1 to 9 write three keys in turn, so this key has every third, starting at 2.
     let one_key = KeyRange::of_key(&value("1"));
     assert_eq!(revisions(&watch(&mut store, 1, &one_key)), [2, 5, 8]);
     assert_eq!(revisions(&watch(&mut store, 3, &one_key)), [5, 8]);
     assert_eq!(revisions(&watch(&mut store, 8, &all_keys())), [8, 9]);
+    // A watch from a future revision is no error.
     let nothing = ChangeBatch { revision: 9, changes: Vec::new() };
     assert_eq!(store.changes(10, &all_keys()), Ok(nothing.clone()));
     assert_eq!(store.changes(99, &all_keys()), Ok(nothing));
@@ -44,10 +46,12 @@ fn a_watch_that_starts_too_early_is_refused_with_the_oldest_revision() {
     }
 
     let oldest = oldest(&mut store);
+    // The store keeps 4 MiB of changes, which is about 4,000 of these.
     assert!((15_500..16_500).contains(&oldest), "{oldest}");
     assert_eq!(revisions(&watch(&mut store, oldest, &all_keys())), Vec::from_iter(oldest..=20_000));
     assert_eq!(store.changes(oldest - 1, &all_keys()), Err(TooOld { oldest }));
     let first = store.changes(oldest, &all_keys()).unwrap();
+    // A batch is full at 1,024 changes or 1 MiB.
     assert!(first.changes.len() < 1100, "one response would contain {}", first.changes.len());
 }
 
@@ -83,7 +87,11 @@ fn a_transaction_is_reported_and_forgotten_as_a_whole() {
 #[test]
 fn with_the_bug_watch_drops_change_only_the_newest_change_of_a_key_is_reported() {
     let mut store = written(Bug::WatchDropsChange.into(), 9);
-    assert_eq!(revisions(&watch(&mut store, 1, &all_keys())), [7, 8, 9]);
+    assert_eq!(
+        revisions(&watch(&mut store, 1, &all_keys())),
+        [7, 8, 9],
+        "the last write of each of the three keys"
+    );
     assert_eq!(triggered(&mut store, Bug::WatchDropsChange), 1);
     assert_eq!(revisions(&watch(&mut store, 9, &all_keys())), [9]);
     assert_eq!(

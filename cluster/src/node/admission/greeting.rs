@@ -209,6 +209,7 @@ mod tests {
             callee.check(&Greeting { has_shards: theirs, ..node(1, Active, &[(1, 10)]) })
         };
 
+        // A refusal names the node with shards, and then the node without.
         let refusal = |with, without| Err(Refusal::OtherShards { with, without });
         assert_eq!(check(Some(true), Some(false)), refusal(2, 1));
         assert_eq!(check(Some(false), Some(true)), refusal(1, 2));

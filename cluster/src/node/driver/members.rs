@@ -105,6 +105,7 @@ impl Driver {
         }
 
         let text = |address: Option<SocketAddr>| address.map_or(String::new(), |a| a.to_string());
+        // 0 means unknown, so such a member does not count as caught up even if the log is short.
         let stored = raft.matched().get(&id).copied().unwrap_or(0);
         let silent = roster.heard.get(&id).map(|heard| heard.elapsed().as_millis());
         MemberStatus {

@@ -514,6 +514,7 @@ impl Driver {
             }
         }
 
+        // Put the emptied vector back, to reuse its allocation.
         self.effects = effects;
         for (bug, mark) in self.responder.store.take_marks() {
             self.mark(bug, mark);

@@ -33,6 +33,7 @@ impl Driver {
             }
             Notice::Received { kind: NoticeKind::Hello, .. } => Ok(()),
             Notice::Received { from, kind: NoticeKind::Stranger { identity } } => {
+                // Any sender but the leader may be outdated. The notice must be about the current directory.
                 let is_leader = raft.leader() == Some(from) && from != id;
                 if is_leader && identity == self.admission.identities().own() {
                     return Err(NodeError::Stranger { id, leader: from });
@@ -41,6 +42,7 @@ impl Driver {
             }
             Notice::Received { from, kind: NoticeKind::NotMember { index } } => {
                 let considers_itself_member = raft.configuration().contains(id);
+                // The sender may be outdated if this node has a leader, or a configuration that is as recent.
                 if considers_itself_member
                     && raft.leader().is_none()
                     && index > raft.configured_at()

@@ -39,6 +39,7 @@ impl RelayDriver {
         options: &Options,
         transport: Transport<Frame>,
     ) -> (RelayDriver, mpsc::Sender<(NodeId, Bytes)>) {
+        // The first request ID is random, so that a late answer to an earlier run fits no new request.
         let layer = Relays::new(Settings {
             id: config.id,
             relays: options.relays as usize,

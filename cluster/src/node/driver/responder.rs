@@ -79,6 +79,7 @@ impl Responder {
                 self.answer_tag(tag, Reply::error(term, rejection_error(reason)));
             }
             Effect::Apply(entries) => entries.into_iter().for_each(|entry| self.apply(entry, term)),
+            // A lease read ends here too if it was confirmed by a quorum instead of the lease.
             Effect::ReadReady { tag, .. } => {
                 if let Some(RequestKind::Read(query) | RequestKind::LeaseRead(query)) =
                     self.pending.get(tag)
@@ -301,6 +302,7 @@ mod tests {
     fn a_write_is_unknown_once_the_state_was_replaced() {
         let (mut responder, received) = appended();
         let mut store = Store::new(Bugs::NONE);
+        // The write waits at index 5. A state at index 9 does not show which entry was there.
         store.skip(9);
         responder.restore(store, 2);
         assert_eq!(error(received), (ErrorCode::UnknownOutcome, Reason::LeadershipLost));

@@ -115,6 +115,7 @@ impl Snapshots {
         files: SnapshotFiles,
         events: mpsc::Sender<SnapshotEvent>,
     ) -> Snapshots {
+        // 0 disables the limit.
         let entries = if config.snapshot_entries == 0 { u64::MAX } else { config.snapshot_entries };
         Snapshots {
             files,

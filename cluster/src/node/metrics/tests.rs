@@ -140,6 +140,7 @@ async fn requests_and_state_are_reported_and_documented() {
     simulate_time!();
     let node = Node::leader().await;
     let read = request::Operation::Read(Read { key: Bytes::from_static(b"k"), consistency: 0 });
+    // The third write has a key that is too long.
     let requests =
         [write(1), write(2), write(KEY_MAX + 1), Request { operation: Some(read), ..write(1) }];
     for request in requests.clone() {

@@ -195,6 +195,8 @@ impl BackupService {
         let BackupResume { cluster, identities, after } = resume;
         let after = wire::decode_position(after).unwrap_or_default();
         let own = self.driver.admission.identities().own();
+        // Another cluster may have the same ID. The backup then knows this node by another identity,
+        // or is ahead of the log.
         if cluster != self.driver.cluster
             || identities.get(&self.driver.id).is_some_and(|known| *known != own)
             || after.index > self.current_revision(deadline).await?

@@ -92,6 +92,7 @@ impl Forwarder {
         local: Response,
     ) -> Response {
         let has_effect = !request.operation.as_ref().is_some_and(is_read);
+        // A request is forwarded only once, so it cannot circle between nodes.
         request.forward = false;
         request.deadline_ms = remaining(deadline);
         let request = forward_request::Request::Execute(request);

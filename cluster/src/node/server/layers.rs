@@ -52,6 +52,7 @@ impl Layers for LayersService {
                 None => continue,
             };
             if let Some(queue) = queue {
+                // The send fails only if the layer has stopped.
                 queue.send((from, bytes)).await.ok();
             }
         }

@@ -32,6 +32,7 @@ pub(super) async fn answer_offer(
     offer: &SnapshotOffer,
 ) -> Result<SnapshotWanted, Status> {
     let (_, _, offer) = check(driver, Some(offer))?;
+    // Only one snapshot is received at a time.
     let Ok(receiving) = Arc::clone(&driver.receiving).try_lock_owned() else {
         return Ok(SnapshotWanted { wanted: false, offset: 0 });
     };

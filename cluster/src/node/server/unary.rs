@@ -55,6 +55,7 @@ async fn receive(mut body: Incoming) -> Result<Request, Status> {
         let Some(data) = frame.data_ref() else { continue };
         bytes.extend_from_slice(data);
 
+        // gRPC puts a flag for compression and the length before each message.
         let Some(&[flag, ref length @ ..]) = bytes.first_chunk::<PREFIX_SIZE>() else { continue };
         let length = u32::from_be_bytes(*length) as usize;
         if length > REQUEST_MAX {

@@ -165,6 +165,7 @@ impl Shards {
 
             let is_tick = now_us >= next_tick_us;
             if is_tick {
+                // Missed ticks are skipped.
                 next_tick_us = (now_us / tick_us + 1) * tick_us;
                 driver.host.tick();
                 driver.transport.disconnect_idle(Instant::now());

@@ -107,6 +107,7 @@ impl Deadlines<'_> {
         let mut ending = ahead.iter().peekable();
         for later in &self.gaps[gap + 1..] {
             budget.spend(1)?;
+            // This add had to be counted by now, so `later.slack` already allows for it.
             while let Some(add) = ending.next_if(|add| self.end(**add) < later.from) {
                 counted_early -= self.adds[*add as usize].amount;
             }

@@ -188,6 +188,7 @@ fn search(
     let mut retries = Retries::new();
 
     loop {
+        // If every partial solution has failed, go back to a restart point.
         let Some((end, due_prefixes)) = prefixes.pop_first() else {
             let Some(restart_point) = retries.restart() else { return Ok(None) };
             prefixes = restart_point;

@@ -219,6 +219,7 @@ impl Epochs<'_> {
 
             for NextAppend { append, rank, .. } in possible {
                 let zone = join(begun.zone, self.changes.span(append));
+                // The read must not have ended before one of the calls that it shows started.
                 if span.first_end < zone.last_start {
                     continue;
                 }

@@ -63,6 +63,7 @@ fn wrong_length(
             let earlier = spans.filter(|span| span.end < read.span.start);
             return Ok(Some(earlier.chain([read.span]).collect()));
         }
+        // The 1 includes an append that starts just as the read ends, because the two overlap.
         if read.string.len() > begun.before(read.span.end.saturating_add(1)) {
             return Ok(Some(with_appends(appends, &[*read])));
         }

@@ -134,6 +134,7 @@ impl<'a> Sweep<'a> {
                 }
                 Event::ReadStarts(read) => {
                     let length = self.reads[read as usize].string.len() as u32;
+                    // The string only grows, so this read rules out the solutions that are already longer.
                     self.partials.retain(|partial| partial.length <= length);
                 }
                 Event::ReadEnds(read) => {

@@ -58,8 +58,10 @@ fn a_dequeue_may_find_nothing_while_an_item_is_hidden() {
 
 #[test]
 fn an_item_comes_out_at_most_once() {
+    // A proof lists the positions of its calls. The enqueue of item 2 is not needed.
     assert_eq!(proof(&[enqueue(0, 1), enqueue(2, 2), dequeue(4, 1), dequeue(6, 1)]), [0, 2, 3]);
     assert_eq!(proof(&[enqueue(0, 1), dequeue(2, 1), drain(4, &[1])]), [0, 1, 2]);
+    // An item that was enqueued twice may come out twice.
     assert_legal(&[enqueue(0, 1), enqueue(2, 1), dequeue(4, 1), dequeue(6, 1)]);
 }
 

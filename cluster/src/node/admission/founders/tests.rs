@@ -96,6 +96,7 @@ fn a_start_with_other_peers_is_refused_and_changes_nothing() {
     assert!(start(&disk, &other).unwrap_err().contains("not to cluster 7"));
 
     disk.revive();
+    // `--join` does no harm to a founder that needs other nodes for a majority.
     assert_eq!(start(&disk, &joiner(1)), Ok(known(&[1, 2, 3])));
     assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])));
 }
@@ -118,6 +119,7 @@ fn a_node_that_joins_never_founds_a_cluster() {
         assert!(start(&disk, &config).unwrap_err().contains("start it with `--join`"));
     }
 
+    // Once the node has learned the founders, they count whatever the flags say.
     save(&disk, 1, &[1, 2, 3].into()).unwrap();
     for config in [founder(4, &[]), founder(4, &[1, 2, 3]), joiner(4)] {
         assert_eq!(start(&disk, &config), Ok(known(&[1, 2, 3])));
@@ -192,6 +194,7 @@ fn an_older_directory_shows_its_founders_by_the_members_that_it_has_heard() {
         assert!(upgrade(&wrong, &state, &[2, 3]).unwrap_err().contains("nodes 1, 2, 3"));
     }
 
+    // A node that has voted for itself and has heard no member has run alone.
     let alone = voted(1, &[]);
     assert_eq!(upgrade(&founder(1, &[]), &alone, &[]), Ok((known(&[1]), true)));
     assert!(upgrade(&right, &alone, &[]).unwrap_err().contains("node 1 alone"));
@@ -244,5 +247,8 @@ fn deleting_the_founders_is_advised_only_if_all_majorities_overlap() {
     );
     assert!(!advises(&[1, 2], &[3, 4], &state), "node 2 is not among the named nodes");
     assert!(!advises(&[1], &[2], &state), "node 1 was a majority alone");
-    assert!(!advises(&[1, 2], &[2, 3], &with_snapshot(Configuration::of([1, 2]))));
+    assert!(
+        !advises(&[1, 2], &[2, 3], &with_snapshot(Configuration::of([1, 2]))),
+        "a stored configuration would override the flags"
+    );
 }
