@@ -61,6 +61,8 @@ fn arguments() {
         ("check x --initial nul", "`nul` is not JSON", "did you mean"),
         ("check x --format csv", "CSV is detected without `--format`", ""),
     ] {
+        // The error for `--initial nul` gives its advice in the sentence itself, so the hint in its
+        // row is not checked. An empty hint matches any output.
         let hint = if words.contains("nul") { "" } else { hint };
         refused(&place.harness(words), 254, says, hint);
     }

@@ -115,20 +115,23 @@ async fn relay_until(listener: TcpListener, node: String, marker: String) {
 fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
     let place = Place::new();
     let (_node, client) = single_node(&place, "--data data");
+    // The new member needs an address, but no node. This listener only keeps the port taken.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let learner = silent.local_addr().unwrap().to_string();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let relay = listener.local_addr().unwrap();
     let node = client.rsplit(' ').next().unwrap().to_owned();
+    // Only the request to add the member contains its address, so the relay drops that request.
     let work = relay_until(listener, node, learner.clone());
     std::thread::spawn(move || runtime.block_on(work));
 
     let add = format!("members add 2 {learner}");
     assert_eq!(place.harness(&format!("{client} put a 1")).code, 0, "it waits for the leader");
     let left = place.harness(&format!("client --timeout 2s --nodes {relay} {add}"));
+    // The client has sent the change, and cannot know that the node never got it.
     assert!(left.code == 2 && left.stderr.contains("may or may not happen"), "{left:?}");
-    assert_eq!(place.harness(&format!("{client} {add}")).code, 0);
+    assert_eq!(place.harness(&format!("{client} {add}")).code, 0, "repeated without the relay");
 }
 
 #[test]

@@ -187,6 +187,8 @@ async fn a_key_whose_last_writes_failed_is_tried_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves() {
+    // A redirect that counts stands for an answer. `late` are the nodes that never settle. `asked`
+    // is how many nodes owe a final read of the one key: all but those whose redirect counts.
     for (may_redirect, nodes, late, asked) in [
         // n1 serves, so the redirect of n4 counts. n2 only refuses.
         (true, &[1, 2, 4][..], &[2][..], 2),

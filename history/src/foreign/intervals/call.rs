@@ -301,7 +301,10 @@ impl Interpreter {
         Ok((input, output))
     }
 
-    /// Completes an operation that ended without an error.
+    /// Completes an operation that ended without an error: sets its outcome and its answer.
+    ///
+    /// Fails if the record leaves either in doubt, because a wrong guess could change the verdict.
+    /// With a user's model, the model decides what an output or a false flag means.
     fn succeed(
         &self,
         call: &mut Call,
@@ -317,12 +320,14 @@ impl Interpreter {
 
         call.kind = Kind::Ok;
         call.answer = match (&*call.f, output) {
+            // The outcome says whether a cas swapped, so its answer only repeats the argument.
             ("cas", output) if !self.has_model => {
                 if !has_swapped(swapped, output, status, &call.input)? {
                     mismatch(call);
                 }
                 call.input.clone()
             }
+            // Nothing was found, so any output is only a placeholder, such as Go's zero value.
             ("read" | "dequeue", _) if found == Some(false) => Value::Null,
             (f, _) if is_false_unexplained && !self.has_model => return Err(unclear_flag(f)),
             (f, None) if QUERIES.contains(&f) => {
@@ -330,10 +335,12 @@ impl Interpreter {
                     "this {f} needs its answer, in a field `result` or `output` (null if there was none)"
                 ));
             }
+            // The model gets the output unchanged, or the flag if there is no output.
             (_, output) if self.has_model => {
                 output.or(swapped.map(Value::Bool)).unwrap_or_default()
             }
             (_, Some(output)) if self.is_update(call, &output) => {
+                // No status or flag says that the update happened, so the output may be an error.
                 if !is_declared_ok {
                     expect_acknowledgement(call, &output)?;
                 }

@@ -268,16 +268,19 @@ mod tests {
 
     #[test]
     fn stale_reads_after_a_pause_have_a_known_cause_and_lost_writes_have_not() {
+        // The read sees revision 6 after 7 was written. A pause that began by its end, at 30,
+        // explains that.
         let stale = [write(0, 10, 7), read(20, 30, 6)];
+        // The bug explains the checks `linearizable` and `revisions`, but never `crashes`.
         let known = [true, true, false];
         let new = [false; 3];
         assert_eq!(explained(&stale, "pause", 15), known);
-        assert_eq!(explained(&stale, "starve", 30), known);
+        assert_eq!(explained(&stale, "starve", 30), known, "starving also pauses a node");
         assert_eq!(explained(&stale, "pause", 31), new, "the pause came later");
-        assert_eq!(explained(&stale, "partition", 15), new);
-        assert_eq!(explained(&stale[..1], "pause", 15), new, "another violation");
+        assert_eq!(explained(&stale, "partition", 15), new, "no node was paused");
+        assert_eq!(explained(&stale[..1], "pause", 15), new, "no read is stale");
         let lost = [&stale[..], &[write(40, 50, 7)]].concat();
-        assert_eq!(explained(&lost, "pause", 15), new);
+        assert_eq!(explained(&lost, "pause", 15), new, "a write reuses revision 7");
     }
 
     #[test]

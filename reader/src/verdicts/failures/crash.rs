@@ -122,6 +122,8 @@ impl Identity {
     fn of_report(lines: &[OutputLine<'_>], error: &FatalError) -> Self {
         let cause = &error.cause;
         let mut words = Vec::from_iter(cause.further_lines.iter().map(|line| shape(line)));
+        // The signature keeps only a part of a long message. The shape of the whole message tells
+        // apart crashes that differ in the rest.
         let is_cut = !cause.error.starts_with(&cause.message) && cause.error.contains('…');
         if is_cut || with_placeholders(&cause.message).split_whitespace().count() > WORDS {
             words.push(shape(&cause.message));
@@ -136,10 +138,13 @@ impl Identity {
         words.extend(later.iter().map(|index| lines[*index].shape.clone()));
         words.retain(|shape| !shape.is_empty());
 
+        // The crash's own lines are the first of its report, and all later ones except notices.
         let start = error.report.start;
         let own = BTreeSet::from_iter(
             (start..lines.len()).filter(|at| *at == start || !lines[*at].is_notice),
         );
+        // A pattern for this crash is built from the `telling` lines: those that hold the message,
+        // the first one that names each function, and the later errors.
         let of_message = own.iter().copied().filter(|index| {
             let OutputLine { text, is_specific, .. } = lines[*index];
             let is_quoted = cause.message.contains(text.trim().trim_start_matches("Caused by: "));

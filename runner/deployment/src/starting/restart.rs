@@ -145,7 +145,10 @@ impl Inner {
         }
     }
 
-    /// Like [`Self::restart`], for a node that a file describes.
+    /// Like [`Self::restart`], for a node that a file describes, which may need several starts.
+    ///
+    /// Meanwhile the node is listed in `restarting`, so that [`Self::calm_time`] counts it as
+    /// starting, and not as killed, even while it has no process.
     pub(super) fn restart_slowly(
         &self,
         node: NodeId,
@@ -155,6 +158,7 @@ impl Inner {
         self.active_faults.lock().restarting.push(node);
         let started = self.start_until_ready(node, lifecycle, requester);
         let restarting = &mut self.active_faults.lock().restarting;
+        // Only one entry is removed: a fault and the service manager may both be restarting the node.
         if let Some(place) = restarting.iter().position(|other| *other == node) {
             restarting.remove(place);
         }
