@@ -155,6 +155,22 @@ impl Clock {
     pub fn nodes_with_fixed_timers(receipt: &Receipt) -> Vec<NodeId> {
         Vec::deserialize(&receipt.evidence["fixed_timers"]).unwrap_or_default()
     }
+
+    /// Returns the skew that the nodes got, which the system's bound may have made smaller than that of the schedule.
+    /// `None` for other faults, and if the receipt does not record it.
+    #[must_use]
+    pub fn applied_skew(receipt: &Receipt) -> Option<Skew> {
+        if receipt.fault != class_name::CLOCK {
+            return None;
+        }
+        ClockOptions::deserialize(&receipt.evidence["applied"]).ok().map(ClockOptions::skew)
+    }
+
+    /// Returns whether the wall clock alternates between the wrong and the right time.
+    #[must_use]
+    pub fn is_strobe(how: &Value) -> bool {
+        ClockOptions::deserialize(how).is_ok_and(|how| how.strobe_ms.is_some())
+    }
 }
 
 impl Fault for Clock {
@@ -344,5 +360,5 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
         let step = how.step_ms;
         (true, format!("{wrong_wall_reads} reads of the time of day were {step} ms off"))
     };
-    Evidence { effective, reason, evidence: json!({ "told": differences }) }
+    Evidence { effective, reason, evidence: json!({ "told": differences, "applied": how }) }
 }

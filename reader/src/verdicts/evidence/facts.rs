@@ -53,6 +53,8 @@ pub struct Injection {
     pub(crate) shape: Option<PartitionShape>,
     /// The form, if the fault did less than its class usually does.
     pub(crate) form: Option<faults::SmallForm>,
+    /// Which way a clock fault moved the clocks, and how far, in words. Empty if unknown.
+    pub(crate) clock_change: String,
     /// The nodes or the sides in words, only for display.
     pub(crate) detail: String,
     /// When the injection began.

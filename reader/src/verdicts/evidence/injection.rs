@@ -5,7 +5,7 @@ use super::facts::{Course, Injection};
 use faults::class_name;
 use faults::{Cause, Link, PartitionShape, Receipt, SmallForm};
 use history::{Event, Nanos, NodeId};
-use records::values::text::label;
+use records::values::text::{duration, label};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,6 +76,7 @@ fn from_event(id: u64, event: &Event) -> Injection {
         cut: Vec::deserialize(&event.value["cut"]).unwrap_or_default(),
         shape: PartitionShape::deserialize(&event.value["shape"]).ok(),
         form: SmallForm::deserialize(&event.value["form"]).ok(),
+        clock_change: String::new(),
         detail: String::new(),
         began: event.time,
         start: event.time,
@@ -105,6 +106,7 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         cut: receipt.cut.clone(),
         shape: receipt.shape,
         form,
+        clock_change: clock_change(receipt),
         detail: String::new(),
         began: receipt.injected,
         start,
@@ -115,6 +117,23 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         fixed_timers: faults::Clock::nodes_with_fixed_timers(receipt),
         course: course(receipt),
     }
+}
+
+/// Says which way a fault moved the clocks, and how far: `set back by 5.679 s`. Empty if the receipt does not tell.
+fn clock_change(receipt: &Receipt) -> String {
+    let Some(skew) = faults::Clock::applied_skew(receipt) else { return String::new() };
+    let mut changes = Vec::new();
+    if skew.step_ms != 0 {
+        let direction = if skew.step_ms < 0 { "back" } else { "forward" };
+        let step = duration(skew.step_ms.unsigned_abs().saturating_mul(1_000_000));
+        let strobe = if faults::Clock::is_strobe(&receipt.how) { " on and off" } else { "" };
+        changes.push(format!("set {direction} by {step}{strobe}"));
+    }
+    if skew.rate_ppm != 0 {
+        let direction = if skew.rate_ppm < 0 { "slowed" } else { "sped up" };
+        changes.push(format!("{direction} by {} ppm", skew.rate_ppm.unsigned_abs()));
+    }
+    changes.join(" and ")
 }
 
 fn course(receipt: &Receipt) -> Course {
@@ -132,7 +151,11 @@ impl Injection {
     pub(crate) fn with_detail(self) -> Self {
         let shape = self.shape.map_or("", PartitionShape::name);
         let manner = self.form.map_or(shape, SmallForm::name);
-        Self { detail: detail(&self.nodes, &self.shown_cut(), manner), ..self }
+        let mut detail = detail(&self.nodes, &self.shown_cut(), manner);
+        if !self.clock_change.is_empty() {
+            detail = format!("{detail} {}", self.clock_change);
+        }
+        Self { detail, ..self }
     }
 
     /// Returns the links that describe the fault. The sides of a pause would not tell which of them was paused.
@@ -272,6 +295,27 @@ mod tests {
         assert_eq!(stop.caption(), "n2 told to stop");
         assert_eq!(stop.detail, "orderly-stop n2");
         assert!(!stop.tests_crashes(), "a node that stops in order has no crash to recover from");
+    }
+
+    #[test]
+    fn a_clock_fault_says_which_way_and_how_far() {
+        let step = json!({"step_ms": -5679});
+        let strobe = json!({"step_ms": 20, "strobe_ms": 50});
+        let drift = json!({"rate_ppm": -40000});
+        for (how, applied, caption) in [
+            (&step, &step, "clock n2 set back by 5.679 s"),
+            (&strobe, &strobe, "clock n2 set forward by 20.0 ms on and off"),
+            (&drift, &drift, "clock n2 slowed by 40000 ppm"),
+            // The system's bound has reduced the step.
+            (&step, &json!({"step_ms": -500}), "clock n2 set back by 500.0 ms"),
+            // An earlier release did not record the step, and that of the schedule may be too large.
+            (&step, &json!(null), "clock n2"),
+        ] {
+            let receipt = receipt("clock", &json!({"how": how, "evidence": {"applied": applied}}));
+            let fault = &injections(&[receipt], &[])[0];
+            assert_eq!(fault.caption(), caption);
+            assert_eq!(Overlap::from(fault).released_injection().nodes, [NodeId(2)], "{caption}");
+        }
     }
 
     #[test]
