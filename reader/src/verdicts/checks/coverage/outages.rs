@@ -7,7 +7,11 @@ use super::Conditions;
 use crate::verdicts::fact::{self, Durability, FactKey};
 use crate::verdicts::{Check, Verdict};
 use faults::{Budget, Capability, Fault, PowerLoss, Receipt, registry};
-use std::collections::BTreeSet;
+use history::NodeId;
+use std::collections::BTreeMap;
+
+/// How many syncs a server is assumed to make while it starts. One that syncs its writes soon makes far more.
+const SYNCS_PER_RESTART: u64 = 10;
 
 /// The fact of the check `coverage` that says why a built-in system's durability was not tested.
 const WHY_UNTESTED: FactKey<String> = FactKey::new("durability_untested");
@@ -91,19 +95,33 @@ fn why_untested(conditions: &Conditions<'_>) -> &'static str {
     }
 }
 
-/// Names the nodes that had written data and had not synced during the work, when they last lost power.
+/// Names the nodes that had written data and had not synced during the work, when they lost power.
+///
+/// The loss may have come just before a node's first sync. So later syncs clear the node, unless its restarts can
+/// explain them: a server that never syncs a write may still sync its files when it opens them.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
-    let mut suspects = BTreeSet::new();
-    for report in receipts.iter().flat_map(PowerLoss::disk_replies) {
-        let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
-        // The reports are in order, so a later sync clears a node.
-        if report.syncs() > 0 {
-            suspects.remove(&report.node);
-        } else if has_written {
-            suspects.insert(report.node);
+    // How often each suspect has restarted since it was last seen without a sync.
+    let mut suspects: BTreeMap<NodeId, u64> = BTreeMap::new();
+    for receipt in receipts {
+        for report in PowerLoss::disk_replies(receipt) {
+            let has_written =
+                report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
+            let restarts = suspects.get(&report.node).copied().unwrap_or(0);
+            if report.syncs() > restarts * SYNCS_PER_RESTART {
+                suspects.remove(&report.node);
+            } else if report.syncs() == 0 && has_written {
+                suspects.insert(report.node, 0);
+            }
+        }
+
+        if registry::by_name(&receipt.fault).is_some_and(Fault::tests_crashes) {
+            for node in &receipt.nodes {
+                suspects.entry(*node).and_modify(|restarts| *restarts += 1);
+            }
         }
     }
-    let nodes: Vec<String> = suspects.iter().map(ToString::to_string).collect();
+
+    let nodes: Vec<String> = suspects.keys().map(ToString::to_string).collect();
     (!nodes.is_empty()).then(|| {
         format!(
             "{} wrote data but made no sync between the start of the work and a power loss; a system that does \
@@ -120,7 +138,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn loss(disks: Value) -> Receipt {
-        let receipt = json!({ "id": 1, "fault": "power-loss", "target": "all", "nodes": [], "injected": 0,
+        let receipt = json!({ "id": 1, "fault": "power-loss", "target": "all", "nodes": ["n1", "n2", "n3", "n4"], "injected": 0,
             "in_effect": 9, "healed": 99, "evidence": { "lost": disks }, "effective": true, "reason": "" });
         serde_json::from_value(receipt).unwrap()
     }
@@ -136,8 +154,10 @@ mod tests {
 
         let first =
             loss(json!([disk("n1", 9, 0), disk("n2", 9, 1), disk("n3", 0, 0), disk("n4", 9, 0)]));
-        let warning = never_synced(&[first, loss(json!([disk("n4", 9, 1)]))]).unwrap();
-        // n2 synced, n3 wrote nothing, and n4 synced before the second loss.
+        let second = loss(json!([disk("n1", 9, 2), disk("n4", 9, 11)]));
+        let third = loss(json!([disk("n1", 9, 11)]));
+        let warning = never_synced(&[first, second, third]).unwrap();
+        // n2 synced, and n3 wrote nothing. n4 made more syncs than its one restart explains, but n1 restarted twice.
         assert!(warning.starts_with("n1 wrote data but made no sync"), "{warning}");
         assert_eq!(
             never_synced(&[loss(json!([disk("n1", 9, 1)]))]),
