@@ -78,6 +78,8 @@ struct ScreenState {
     printed: BTreeSet<String>,
     /// The warnings that a series has neither printed nor dropped yet.
     held_warnings: Vec<String>,
+    /// The warnings that no other line has followed yet.
+    last_warnings: Vec<String>,
     view: ClusterScreen,
 }
 
@@ -185,6 +187,10 @@ impl Terminal {
             status::brief(event, at, state.faults)?
         };
 
+        match event {
+            Event::Warning(text) => state.last_warnings.push(text.clone()),
+            _ => state.last_warnings.clear(),
+        }
         state.drawn = false;
         Some(self.style.status(&line) + "\n")
     }
@@ -203,6 +209,17 @@ impl Terminal {
         for line in self.state.lock().release_warnings(are_wanted) {
             to_stderr(&(self.style.status(&line) + "\n"));
         }
+    }
+
+    /// Returns the warnings that stand directly above whatever is printed next on stdout. Empty if stdout and stderr go
+    /// to different places.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warnings_above(&self) -> Vec<String> {
+        if !output::has_one_destination() {
+            return Vec::new();
+        }
+        self.state.lock().last_warnings.clone()
     }
 
     /// Removes the live line, so that further output starts on an empty line.

@@ -15,6 +15,8 @@ use records::values::text::Controls;
 use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::MetadataExt;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use unicode_width::UnicodeWidthChar;
@@ -174,6 +176,16 @@ fn write_stderr(is_view: bool, text: impl FnOnce(bool) -> String) {
     let mut out = std::io::stderr().lock();
     let was_drawn = IS_VIEW_DRAWN.swap(is_view, Ordering::Relaxed);
     let _ = out.write_all(text(was_drawn).as_bytes());
+}
+
+/// Returns whether stdout and stderr go to the same terminal, pipe or file.
+pub(super) fn has_one_destination() -> bool {
+    let identity = |stream: BorrowedFd<'_>| {
+        let metadata = std::fs::File::from(stream.try_clone_to_owned().ok()?).metadata().ok()?;
+        Some((metadata.dev(), metadata.ino()))
+    };
+    let stdout = identity(std::io::stdout().as_fd());
+    stdout.is_some() && stdout == identity(std::io::stderr().as_fd())
 }
 
 #[cfg(test)]

@@ -64,8 +64,30 @@ pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> S
     render_with(document, context, style, log::is_verbose())
 }
 
-/// Renders the summary. The story is first rendered on trial, to see whether it fits on one screen.
+/// Like [`render`], but does not repeat the `warnings` that stand directly above the summary.
+#[doc(hidden)]
+#[must_use]
+pub fn render_below(
+    warnings: &[String],
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+) -> String {
+    render_without(warnings, document, context, style, log::is_verbose())
+}
+
 pub(super) fn render_with(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+    is_verbose: bool,
+) -> String {
+    render_without(&[], document, context, style, is_verbose)
+}
+
+/// Renders the summary without the `printed` warnings. The story is first rendered on trial, to see whether it fits on one screen.
+fn render_without(
+    printed: &[String],
     document: &VerdictDocument,
     context: &Context,
     style: &Style,
@@ -78,22 +100,27 @@ pub(super) fn render_with(
         lines
     };
     let is_in_view = joined(story(true), style).trim_start().lines().count() <= SCREEN_LINES;
-    joined([checks(document, style, is_verbose), story(is_in_view)].concat(), style)
+    joined([checks(document, printed, style, is_verbose), story(is_in_view)].concat(), style)
 }
 
 /// Returns everything above the verdict.
 #[doc(hidden)]
 pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let is_verbose = log::is_verbose();
-    [checks(document, style, is_verbose), counterexample::lines(document, is_verbose, style)]
+    [checks(document, &[], style, is_verbose), counterexample::lines(document, is_verbose, style)]
         .concat()
 }
 
 /// Returns what the checks have found, apart from failures.
 ///
 /// Passed checks share one line, unless they have something to report. Undecided checks get a row each, and so do all
-/// checks if `is_verbose`. Skipped checks and warnings follow.
-fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
+/// checks if `is_verbose`. Skipped checks follow, and the warnings that are not `printed` yet.
+fn checks(
+    document: &VerdictDocument,
+    printed: &[String],
+    style: &Style,
+    is_verbose: bool,
+) -> Vec<String> {
     let mut shown = ShownChecks::new(&document.checks);
     // How well the system was tested says nothing about a violation that was found.
     let is_brief = document.verdict == Verdict::Invalid && !is_verbose;
@@ -127,7 +154,7 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     if !is_brief {
         lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
     }
-    lines.extend(warnings(&shown, style));
+    lines.extend(warnings(&shown, printed, style));
     if is_verbose {
         lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
     }
@@ -367,9 +394,10 @@ fn undecided(document: &VerdictDocument, style: &Style) -> Vec<String> {
 }
 
 /// Returns the warnings of all checks, which are shown above the verdict.
-fn warnings(checks: &ShownChecks, style: &Style) -> Vec<String> {
+fn warnings(checks: &ShownChecks, printed: &[String], style: &Style) -> Vec<String> {
     checks
         .all_warnings()
+        .filter(|warning| !printed.contains(warning))
         .map(|warning| style.labelled(&style.uncertain("    warning:"), &printable(warning)))
         .collect()
 }

@@ -452,3 +452,22 @@ fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
         assert!(text.contains("a client was slow"), "this may cast doubt on a violation: {text}");
     }
 }
+
+#[test]
+fn the_summary_does_not_repeat_the_warning_directly_above_it() {
+    let terminal = Terminal { live: false, verbose: false, ..Terminal::new(false) };
+    let mut state = ScreenState::default();
+    let mut coverage = Check::new("coverage", Verdict::Valid, "");
+    for text in ["n1 was slow", "the work ended early"] {
+        terminal.show(&mut state, Duration::ZERO, &Event::Stopping);
+        terminal.show(&mut state, Duration::ZERO, &Event::Warning(text.to_owned()));
+        coverage.warn_of_cause(text.to_owned());
+    }
+    let document = VerdictDocument::of("run", vec![coverage]);
+
+    let text =
+        summary::render_below(&state.last_warnings, &document, &context(), &Style::default());
+
+    assert!(!text.contains("the work ended early"), "it is the last line on the screen: {text}");
+    assert!(text.contains("n1 was slow"), "other lines may have pushed it out of view: {text}");
+}
