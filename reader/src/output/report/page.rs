@@ -190,15 +190,21 @@ pub struct RoleInterval {
     pub start: u64,
     /// The time of the last sample.
     pub end: u64,
-    /// `leader`, `follower`, `candidate`, `silent` (asked, no answer) or `down` (no process).
+    /// `leader`, `follower`, `candidate`, `up` (ready, role unknown), `silent` (asked, no answer) or `down` (no process).
     pub role: String,
     /// The term that the node reported; 0 if it reported none.
     pub term: u64,
 }
 
 impl RoleInterval {
+    pub(super) const UP: &str = "up";
     pub(super) const SILENT: &str = "silent";
     pub(super) const DOWN: &str = "down";
+
+    /// Returns whether the node itself has reported the role.
+    pub(super) fn is_reported(&self) -> bool {
+        ![Self::UP, Self::SILENT, Self::DOWN].contains(&self.role.as_str())
+    }
 
     pub(super) fn is_leader(&self) -> bool {
         Role::named(&self.role) == Some(Role::Leader)

@@ -5,6 +5,7 @@
 
 use super::circumstances::followed;
 use super::effects::listed;
+use super::first_sign::FirstSign;
 use super::own_exits;
 use super::prelude::Prelude;
 use super::suspects::AFTERMATH_NANOS;
@@ -35,6 +36,8 @@ pub(crate) struct Origin {
     pub(super) shard: String,
     #[serde(flatten)]
     prelude: Prelude,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_sign: Option<FirstSign>,
     /// An exit before the failure that was not injected.
     #[serde(skip_serializing_if = "String::is_empty")]
     exit: String,
@@ -56,11 +59,17 @@ impl Origin {
         [Self::fault_lines(checks), Self::detail_lines(checks)].concat()
     }
 
-    /// Returns the labelled lines that name what may have caused the failure, the likeliest first.
+    /// Returns the labelled lines that say when the failure began and what may have caused it, the likeliest first.
     pub(crate) fn fault_lines(checks: &[Check]) -> Vec<(&'static str, String)> {
         let origin = Self::of_gravest(checks);
         let faults = origin.prelude.fault.lines().map(|line| ("Fault", line.to_owned()));
-        without_empty(faults.chain([("Exit", origin.exit)]))
+        let first_sign = origin.first_sign.iter().map(|sign| ("First sign", sign.sentence()));
+        without_empty(first_sign.chain(faults).chain([("Exit", origin.exit)]))
+    }
+
+    /// Returns the first wrong answer of the failure that the headline names, if the proof shows a later one.
+    pub(crate) fn first_sign(checks: &[Check]) -> Option<FirstSign> {
+        Self::of_gravest(checks).first_sign
     }
 
     /// Returns the labelled lines that a reader of the proof can do without.
@@ -211,6 +220,9 @@ impl Origin {
             self.nodes.extend(check.failed_nodes());
             self.nodes.extend(rows.iter().filter_map(|row| row.node));
         }
+
+        let proof = check.violations.first();
+        self.first_sign = proof.and_then(|proof| FirstSign::find(&window, proof, facts.history));
 
         // A proof may need answers that came after the wrong one.
         window.seen_wrong = window.seen_wrong.min(to);

@@ -30,6 +30,8 @@ pub(in crate::verdicts) struct Window {
     /// `None` if no record tells.
     pub(in crate::verdicts) seen_right: Option<Nanos>,
     pub(in crate::verdicts) seen_wrong: Nanos,
+    /// The index of the operation that ended at `seen_wrong`, if the failure is a wrong answer.
+    pub(super) first_wrong: Option<u64>,
     /// The nodes at which the failure first showed. Empty if it concerns the whole cluster.
     pub(super) nodes: Vec<NodeId>,
     pub(super) symptom: Symptom,
@@ -94,7 +96,15 @@ impl Window {
         });
         let seen_right = seen_right.map(|time| time.min(seen_wrong));
         let proof_nodes = nodes_of(proof, &[]);
-        Some(Self { seen_right, seen_wrong, nodes, symptom, change: None, proof_nodes })
+        Some(Self {
+            seen_right,
+            seen_wrong,
+            first_wrong: None,
+            nodes,
+            symptom,
+            change: None,
+            proof_nodes,
+        })
     }
 
     /// Returns the window of the violation at position `number`. `None` if its proof has no answer.
@@ -115,6 +125,7 @@ impl Window {
         Self {
             seen_right: Some(evidence.seen_right()),
             seen_wrong: evidence.seen_wrong(),
+            first_wrong: Some(first_wrong.operation),
             nodes: Vec::from_iter(first_wrong.node),
             symptom,
             change,

@@ -63,7 +63,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
         end,
         phases: timeline::phases(&inputs.observations, end),
         faults: timeline::faults(&inputs.receipts, &inputs.observations, nemesis, clock),
-        nodes: timeline::nodes(&inputs.observations),
+        nodes: timeline::nodes(&inputs.observations, end),
         rate: measure::rate(all, clock, end),
         operations: history
             .map(|history| operations::operations(history, inputs.clients(), &proofs, clock))

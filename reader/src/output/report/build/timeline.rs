@@ -120,12 +120,22 @@ fn from_receipt(receipt: &Receipt, observations: &[Observation]) -> Vec<FaultBan
     fault.as_observed(observations).iter().flat_map(Injection::bars).map(band).collect()
 }
 
-/// Returns the observed states of each node.
-pub(super) fn nodes(observations: &[Observation]) -> Vec<NodeLane> {
+/// Returns the observed states of each node, in a run that lasts until `end`.
+pub(super) fn nodes(observations: &[Observation], end: u64) -> Vec<NodeLane> {
     let mut lanes: BTreeMap<NodeId, Vec<RoleInterval>> = BTreeMap::new();
     for observation in observations {
         let Some((node, role, term)) = sample(&observation.what) else { continue };
         extend(lanes.entry(node).or_default(), observation.time, &role, term);
+    }
+
+    // Without a probe, no sample prolongs the last state. A node that never came back is down until the others stop.
+    let last_sample = lanes.values().flatten().map(|stretch| stretch.end).max().unwrap_or(0);
+    for last in lanes.values_mut().filter_map(|stretches| stretches.last_mut()) {
+        match last.role.as_str() {
+            RoleInterval::UP => last.end = last.end.max(end),
+            RoleInterval::DOWN => last.end = last_sample,
+            _ => {}
+        }
     }
     lanes.into_iter().map(|(node, stretches)| NodeLane { node, stretches }).collect()
 }
@@ -149,10 +159,12 @@ pub(crate) fn versions(plan: Option<&PlanRecord>, receipts: &[Receipt]) -> Value
     (1..=plan.nodes).map(NodeId).map(lane).collect()
 }
 
-/// Returns the node, the role and the term that an observation shows. Silence and an exit count as roles with term 0.
+/// Returns the node, the role and the term that an observation shows. A start, silence and an exit count as roles with
+/// term 0.
 fn sample(what: &Observed) -> Option<(NodeId, String, u64)> {
     match what {
         Observed::Status { node, role, term, .. } => Some((*node, role.to_string(), *term)),
+        Observed::Ready { node } => Some((*node, RoleInterval::UP.to_owned(), 0)),
         Observed::Silent { node } => Some((*node, RoleInterval::SILENT.to_owned(), 0)),
         Observed::Exit { node, .. } => Some((*node, RoleInterval::DOWN.to_owned(), 0)),
         _ => None,
@@ -168,7 +180,17 @@ fn extend(stretches: &mut Vec<RoleInterval>, time: Nanos, role: &str, term: u64)
             last.end = time
         }
         Some(last) if last.role == role && last.term == term => last.end = time,
-        _ => stretches.push(RoleInterval { start: time, end: time, role: role.to_owned(), term }),
+        // A poll may find the role before the node counts as ready, and the role says more.
+        Some(last) if role == RoleInterval::UP && last.is_reported() => {}
+        last => {
+            // Starts and exits are not polled, so it is known that these states lasted until now.
+            if let Some(last) = last
+                && (last.role == RoleInterval::UP || role == RoleInterval::UP)
+            {
+                last.end = time;
+            }
+            stretches.push(RoleInterval { start: time, end: time, role: role.to_owned(), term });
+        }
     }
 }
 
@@ -183,6 +205,8 @@ mod tests {
             (1, "follower", 1),
             (2, "follower", 1),
             (3, "leader", 2),
+            // The node became ready just after a poll, and keeps its role.
+            (3, "up", 0),
             (4, "down", 0),
             // A node that is down is silent too, so this sample extends the stretch `down`.
             (5, "silent", 0),
@@ -197,5 +221,28 @@ mod tests {
             drawn,
             [(1, 2, "follower", 1), (3, 3, "leader", 2), (4, 5, "down", 0), (6, 6, "follower", 2)]
         );
+    }
+
+    #[test]
+    fn without_a_probe_a_node_is_up_from_each_start_to_its_exit() {
+        let seen = |(at, node, what): (u64, &str, &str)| {
+            let observation = json!({"time": at * 1_000, "type": what, "node": node, "status": "", "cause": "fault"});
+            serde_json::from_value::<Observation>(observation).unwrap()
+        };
+        let observations = [
+            (1, "n1", "ready"),
+            (1, "n2", "ready"),
+            (3, "n1", "exit"),
+            (4, "n2", "exit"),
+            (5, "n1", "ready"),
+        ];
+
+        let lanes = nodes(&observations.map(seen), 9);
+
+        let drawn = |lane: usize| {
+            Vec::from_iter(lanes[lane].stretches.iter().map(|s| (s.start, s.end, s.role.as_str())))
+        };
+        assert_eq!(drawn(0), [(1, 3, "up"), (3, 5, "down"), (5, 9, "up")], "n1 runs to the end");
+        assert_eq!(drawn(1), [(1, 4, "up"), (4, 5, "down")], "n2 is down until the last sample");
     }
 }

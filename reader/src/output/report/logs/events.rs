@@ -3,6 +3,7 @@
 use crate::output::drawing::describe;
 use crate::output::report::Inputs;
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
+use crate::verdicts::explanation::{FirstSign, Origin};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::values::text::{duration, printable};
 use records::{Ending, ExitCause, LineFile, Observed, Stated, Statement};
@@ -81,10 +82,22 @@ pub(crate) fn events(inputs: &Inputs, page: &Page) -> Vec<RunEvent> {
     events.extend(statements(inputs).iter().filter_map(of_statement));
     events.extend(page.violations.first().into_iter().flat_map(of_proof));
     if let Some(scene) = inputs.scene() {
-        events.push(RunEvent::new(scene.to, None, EventKind::Failure, &page.headline));
+        events.extend(of_failure(scene.to, &page.headline, Origin::first_sign(&page.checks)));
     }
     events.sort_by_key(|event| event.time);
     events
+}
+
+/// Marks the failure at `time`. The `headline` describes the proof, so an earlier wrong answer gets its own words.
+fn of_failure(time: Nanos, headline: &str, first_sign: Option<FirstSign>) -> Vec<RunEvent> {
+    let event = |time, text: &str| RunEvent::new(time, None, EventKind::Failure, text);
+    let Some(sign) = first_sign else { return vec![event(time, headline)] };
+    let first = format!("first sign: {}", sign.answer);
+    if sign.time < time {
+        return vec![event(sign.time, &first), event(time, headline)];
+    }
+    let proved = sign.proved.as_seconds();
+    vec![event(time, &format!("{first}. The proof follows at {proved:.3} s: {headline}"))]
 }
 
 /// Returns the name of a fault with its targets.
@@ -102,7 +115,10 @@ fn of_fault(fault: &FaultBand) -> impl Iterator<Item = RunEvent> {
 
 fn roles(page: &Page) -> impl Iterator<Item = RunEvent> {
     page.nodes.iter().flat_map(|lane| {
-        lane.stretches.iter().filter(|stretch| stretch.role != RoleInterval::DOWN).map(|stretch| {
+        // Starts and exits have events of their own.
+        let is_polled =
+            |stretch: &&RoleInterval| stretch.is_reported() || stretch.role == RoleInterval::SILENT;
+        lane.stretches.iter().filter(is_polled).map(|stretch| {
             let text = match (stretch.role.as_str(), stretch.term) {
                 (RoleInterval::SILENT, _) => "does not answer the harness".to_owned(),
                 (role, 0) => format!("seen as {role}"),
@@ -212,4 +228,29 @@ pub(crate) fn of_operation(history: &History, operation: &Operation) -> RunEvent
     let Operation { index, process, .. } = operation;
     let text = format!("#{index} {process} {outcome}: {key}{what} ({error}{took})");
     RunEvent::new(time, operation.node, EventKind::Operation, &text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headline_is_not_passed_off_as_an_earlier_answer() {
+        let at = |seconds: u64| Nanos(seconds * 1_000_000_000);
+        let marks = |failed: u64| {
+            let sign = FirstSign { answer: "n3 answered".to_owned(), time: at(1), proved: at(2) };
+            let events = of_failure(at(failed), "n1 lost it", Some(sign));
+            Vec::from_iter(
+                events.iter().map(|event| format!("{} {}", event.time.as_seconds(), event.text)),
+            )
+        };
+
+        // The failure is dated by its first sign, so the logs around it may not reach the proof.
+        assert_eq!(
+            marks(1),
+            ["1 first sign: n3 answered. The proof follows at 2.000 s: n1 lost it"]
+        );
+        // The failure is dated by its proof.
+        assert_eq!(marks(2), ["1 first sign: n3 answered", "2 n1 lost it"]);
+    }
 }

@@ -38,6 +38,7 @@ fn window(symptom: Symptom) -> Window {
         completed: seconds(11.0),
     };
     Window {
+        first_wrong: None,
         seen_right: Some(seconds(20.0)),
         seen_wrong: seconds(30.0),
         nodes: vec![NodeId(1)],
