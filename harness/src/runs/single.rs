@@ -122,7 +122,7 @@ pub(super) fn execute_adapting(
     terminal::announce(args.output.quiet, "Restarting", &text);
     announce_settings(&plan, request, args.output.quiet);
     // One run leaves one folder. A folder that cannot be removed only takes space.
-    let _ = std::fs::remove_dir_all(folder.root());
+    let _ = faults::disk::Confined::entry(folder.root()).remove();
     let (result, folder) = execute_one(args, &plan, None, screen, signals)?;
     Ok(FinishedRun { result, folder, plan })
 }
