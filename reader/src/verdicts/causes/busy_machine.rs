@@ -15,7 +15,7 @@ const LEAST_ELECTIONS: usize = 5;
 const CALM_TIME: Duration = Duration::from_secs(2);
 /// The end of a warning about timeouts, which the elections explain better.
 pub(in crate::verdicts) const RATE_ADVICE: &str =
-    "; a lower `--rate` shows whether the load is the cause";
+    "; a lower `--rate` or a longer `--timeout` shows whether the load is the cause";
 
 /// If elections under load explain an unknown verdict, says so in place of the advice on the time and the rate.
 pub(in crate::verdicts) fn advise(

@@ -97,7 +97,7 @@ table! {
     PROTOCOL = "protocol", [], Indefinite, Stop,
         "the answer does not fit the operation, which is a violation and says nothing about the outcome";
     TIMEOUT = "timeout", [], Indefinite, Retry,
-        "no answer came in time; the attempt may be anywhere";
+        "no answer came in time; the outcome is unknown";
     STATUS = "connection", [], Indefinite, Retry,
         "a bare gRPC status: it may come from the transport";
 }

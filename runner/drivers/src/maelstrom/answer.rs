@@ -77,7 +77,7 @@ table! {
         "it cannot be put into a request of this workload, so nothing was sent";
     /// No answer came in time.
     TIMEOUT = None, "timeout", Indefinite,
-        "no answer came in time; the request may be anywhere";
+        "no answer came in time; the outcome is unknown";
     /// The connection ended after the request was sent.
     CONNECTION = None, "connection", Indefinite,
         "the connection ended after the request was sent, so it may still take effect";

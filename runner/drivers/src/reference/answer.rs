@@ -102,7 +102,7 @@ table! {
         "the answer does not fit the operation, which is a violation and says nothing about the outcome";
     /// No answer came in time.
     TIMEOUT = "timeout", Indefinite, Retry,
-        "no answer came in time; the attempt may be anywhere";
+        "no answer came in time; the outcome is unknown";
     /// A gRPC status that carries no typed error from the node.
     STATUS = "connection", Indefinite, Retry,
         "the connection failed before the node answered";
