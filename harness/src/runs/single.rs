@@ -36,12 +36,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     } else if let Some(text) = exact::stop_summary(&folder, &style) {
         text
     } else {
-        let mut text = summary::render_below(
-            &screen.warnings_above(),
-            &finished.verdict,
-            &context(plan, &folder),
-            &style,
-        );
+        let mut text = screen.summary(&finished.verdict, &context(plan, &folder), &style);
         let further = further_command(args, plan, &folder, &finished.verdict);
         text.extend(further.map(|command| style.command("Find more", &command.to_string()) + "\n"));
         text

@@ -58,12 +58,9 @@ fn arguments() {
         ("check --workload kv", "no history was named", "`-` for standard input"),
         ("simulate", "`--seed` is missing", "usage: harness simulate --seed <SEED>"),
         ("check x --memory 2GB", "`2GB` is not a size", ""),
-        ("check x --initial nul", "`nul` is not JSON", "did you mean"),
+        ("check x --initial nul", "`nul` is not JSON", ""),
         ("check x --format csv", "CSV is detected without `--format`", ""),
     ] {
-        // The error for `--initial nul` gives its advice in the sentence itself, so the hint in its
-        // row is not checked. An empty hint matches any output.
-        let hint = if words.contains("nul") { "" } else { hint };
         refused(&place.harness(words), 254, says, hint);
     }
     assert!(!place.directory.path().join("results").exists(), "nothing ran");

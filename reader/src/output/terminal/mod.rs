@@ -211,15 +211,21 @@ impl Terminal {
         }
     }
 
-    /// Returns the warnings that stand directly above whatever is printed next on stdout. Empty if stdout and stderr go
-    /// to different places.
+    /// Renders the summary of a run for stdout, without the warnings that will stand directly above it.
     #[doc(hidden)]
     #[must_use]
-    pub fn warnings_above(&self) -> Vec<String> {
-        if !output::has_one_destination() {
-            return Vec::new();
-        }
-        self.state.lock().last_warnings.clone()
+    pub fn summary(
+        &self,
+        document: &crate::verdicts::VerdictDocument,
+        context: &summary::Context,
+        style: &Style,
+    ) -> String {
+        let above = if output::has_one_destination() {
+            self.state.lock().last_warnings.clone()
+        } else {
+            Vec::new()
+        };
+        summary::render_below(&above, document, context, style)
     }
 
     /// Removes the live line, so that further output starts on an empty line.

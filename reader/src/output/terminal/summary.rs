@@ -65,9 +65,7 @@ pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> S
 }
 
 /// Like [`render`], but does not repeat the `warnings` that stand directly above the summary.
-#[doc(hidden)]
-#[must_use]
-pub fn render_below(
+pub(super) fn render_below(
     warnings: &[String],
     document: &VerdictDocument,
     context: &Context,

@@ -63,7 +63,7 @@ impl Origin {
     pub(crate) fn fault_lines(checks: &[Check]) -> Vec<(&'static str, String)> {
         let origin = Self::of_gravest(checks);
         let faults = origin.prelude.fault.lines().map(|line| ("Fault", line.to_owned()));
-        let first_sign = origin.first_sign.iter().map(|sign| ("First sign", sign.sentence()));
+        let first_sign = origin.first_sign.iter().map(|sign| ("First seen", sign.sentence()));
         without_empty(first_sign.chain(faults).chain([("Exit", origin.exit)]))
     }
 

@@ -87,7 +87,9 @@ pub(super) fn some_of_all(
 
     let count = core.len() + drawn.len();
     let time = duration::text(time);
-    let reason = format!("{time} is too short for more than {count} classes, and may test fewer; a longer `--time` tests more");
+    let reason = format!(
+        "{time} is too short for more than {count} classes, and may test fewer; a longer `--time` tests more"
+    );
     let not_drawn = others.iter().filter(|class| !drawn.contains(class));
     let omitted = not_drawn.map(|class| Omission {
         fault: class.clone(),

@@ -48,7 +48,10 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         for core in ["partition", "kill", "pause", "power-loss", "slow", "transfer", "snapshot"] {
             assert!(chosen.contains(&core.to_owned()), "{core}");
         }
-        assert_eq!(left[0].reason, "30s is too short for more than 10 classes, and may test fewer; a longer `--time` tests more");
+        assert_eq!(
+            left[0].reason,
+            "30s is too short for more than 10 classes, and may test fewer; a longer `--time` tests more"
+        );
         played.extend(chosen);
     }
 

@@ -92,7 +92,7 @@ pub(crate) fn events(inputs: &Inputs, page: &Page) -> Vec<RunEvent> {
 fn of_failure(time: Nanos, headline: &str, first_sign: Option<FirstSign>) -> Vec<RunEvent> {
     let event = |time, text: &str| RunEvent::new(time, None, EventKind::Failure, text);
     let Some(sign) = first_sign else { return vec![event(time, headline)] };
-    let first = format!("first sign: {}", sign.answer);
+    let first = format!("first seen: {}", sign.answer);
     if sign.time < time {
         return vec![event(sign.time, &first), event(time, headline)];
     }
@@ -248,9 +248,9 @@ mod tests {
         // The failure is dated by its first sign, so the logs around it may not reach the proof.
         assert_eq!(
             marks(1),
-            ["1 first sign: n3 answered. The proof follows at 2.000 s: n1 lost it"]
+            ["1 first seen: n3 answered. The proof follows at 2.000 s: n1 lost it"]
         );
         // The failure is dated by its proof.
-        assert_eq!(marks(2), ["1 first sign: n3 answered", "2 n1 lost it"]);
+        assert_eq!(marks(2), ["1 first seen: n3 answered", "2 n1 lost it"]);
     }
 }

@@ -106,8 +106,7 @@ impl Claims {
 
         if self.durable && !self.lists_capabilities {
             faults.capabilities.push(Capability::Disk);
-            let why =
-                "`durable` does not claim it; write `powers = [\"cut\", \"kill\", \"pause\", \"disk\"]` in the system's file";
+            let why = "`durable` does not claim it; write `powers = [\"cut\", \"kill\", \"pause\", \"disk\"]` in the system's file";
             faults.not_survived.extend(BEYOND_DURABLE.map(|class| (class.to_owned(), why)));
         } else if !faults.capabilities.contains(&Capability::Disk) {
             let why = match self.lists_capabilities {

@@ -366,7 +366,7 @@ fn a_busy_machine_does_not_explain_lasting_refusals() {
         let check = starved(run);
         assert_eq!(check.verdict, verdict, "{why}");
         assert_eq!(
-            check.message.contains("starved"),
+            check.message.contains("overloaded"),
             is_machine_blamed,
             "{why}: {}",
             check.message
