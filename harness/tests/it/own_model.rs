@@ -167,7 +167,8 @@ fn the_requests_on_the_page_perform_the_operations_of_the_model() {
     place.file("new/system.toml", format!("{system}{requests}"));
     place.valid(&format!("{RUN} --rate 200 --min-time 500ms"));
     let left = place.harness(&format!("{RUN} --rate 1000 --time 2m --fail-fast -- race=true"));
-    assert_ends(&left, 1, "reserve");
+    // A double booking may first show in the answer of any function, so only the path of the requests is certain.
+    assert_ends(&left, 1, " /shows/");
 
     place.file("new/system.toml", format!("{system}{}", requests.replace("cancel = ", "# ")));
     assert_ends(&place.harness(RUN), 254, "describes no request for `cancel`");

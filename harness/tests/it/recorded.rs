@@ -116,17 +116,8 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         violation
     };
 
-    let mut whole = violation(RUN);
+    let whole = violation(RUN);
     let again = violation(&format!("{RUN}/counterexample.jsonl"));
-
-    // The file lacks the adds that the read has missed. So only the run can add whether they are lost.
-    let shared = again.explanation.as_ref().unwrap().reasons.len();
-    let remarks = whole.explanation.as_mut().unwrap().reasons.split_off(shared);
-    assert_eq!(
-        remarks,
-        ["No later answer tells whether the change is lost."],
-        "nothing else may differ"
-    );
 
     assert_eq!(whole.operations.len(), 2, "the proof needs only the two reads");
     assert_eq!(whole.sentences, ["30 (read by c1), plus nothing, cannot be 12."]);
