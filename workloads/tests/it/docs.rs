@@ -11,7 +11,8 @@ fn the_histories_of_the_docs_are_legal() {
     let page = std::fs::read_to_string(path).expect("the page is there");
     let blocks = page.split("```json\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut judged = Vec::new();
-    for block in blocks {
+    // A block without a header has one record for each operation, which is another format.
+    for block in blocks.filter(|block| block.starts_with("{\"history\"")) {
         let history = read_jsonl(block.as_bytes()).expect("a history");
         assert!(history.warnings.is_empty(), "{:?}", history.warnings);
         let workload = by_name(&history.header.workload).expect("a workload");
