@@ -96,7 +96,8 @@ impl<'a> WatchedCall<'a> {
             _ => return self.note_unknown_stream(&mut state),
         };
 
-        let payload = message.and_then(payload).filter(|_| exchange != Exchange::RequestsOnly);
+        let payload =
+            if exchange == Exchange::RequestsOnly { None } else { message.and_then(payload) };
         let Some((payload, answer)) = payload.and_then(|bytes| Some((bytes, fields.read(bytes)?)))
         else {
             return self.note_unread(&mut state);

@@ -199,7 +199,8 @@ impl Interpreter {
         let (input, output) = self.values(&mut record, &f, output)?;
 
         let line = record.line;
-        let (kind, answer) = (Kind::Info, Value::Null);
+        let kind = Kind::Info;
+        let answer = Value::Null;
         let mut call =
             Call { line, client, process: 0, f, key, input, start, end, kind, answer, error };
         match (status, &*call.f) {
@@ -433,7 +434,7 @@ fn status(record: &mut Record) -> Result<(Option<Status>, Option<String>), Strin
             continue;
         };
         // A number may be an exit code or a truth value, which are opposites.
-        let by_truth = truth(&value).filter(|_| !value.is_number());
+        let by_truth = if value.is_number() { None } else { truth(&value) };
         let by_truth = by_truth.map(|is_ok| if is_ok { Status::Ok } else { Status::Error });
         let text = key_text(&value);
         let found = Status::of_word(&text).or(by_truth).ok_or_else(|| not_an_outcome(&text))?;

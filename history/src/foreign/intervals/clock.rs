@@ -149,7 +149,10 @@ fn time(text: &str, unit: Option<i128>) -> Option<Time> {
         return Some((time, Notation::Date));
     }
     let is_bare = text.bytes().all(|byte| byte.is_ascii_digit() || b":.,".contains(&byte));
-    let time: civil::Time = text.parse().ok().filter(|_| is_bare)?;
+    if !is_bare {
+        return None;
+    }
+    let time: civil::Time = text.parse().ok()?;
     Some((time.duration_since(civil::Time::midnight()).as_nanos(), Notation::TimeOfDay))
 }
 

@@ -132,7 +132,8 @@ pub(super) fn for_command(command: &Command, typed: &str, words: &[String]) -> V
         .find(|(parent, names, _)| *parent == command.get_name() && has(names, typed));
     if let Some((_, _, advice)) = row {
         // A line that was written for Jepsen has its flags too.
-        let run = command.find_subcommand("run").filter(|_| advice.ends_with("`harness run`"));
+        let run =
+            if advice.ends_with("`harness run`") { command.find_subcommand("run") } else { None };
         let flags = run.map(|run| for_foreign_flags(run, words)).unwrap_or_default();
         return [vec![(*advice).to_owned()], flags].concat();
     }

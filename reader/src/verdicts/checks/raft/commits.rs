@@ -36,7 +36,8 @@ struct Leadership {
     matches: BTreeMap<NodeId, (i64, RaftMessage)>,
     /// Like `matches`, for the acknowledgements that reach into the leader's own term.
     own_matches: BTreeMap<NodeId, i64>,
-    /// Like `own_matches`, with the entries whose acknowledgement never reached the leader. A follower may commit by these.
+    /// The highest entry of this term that each follower has, even if the leader never got the acknowledgement. A follower
+    /// may know from this that an entry is committed.
     held: BTreeMap<NodeId, i64>,
     /// The highest index that the leader may have committed, by the voters that were known at that time.
     may_commit: i64,

@@ -1,4 +1,4 @@
-//! Tests of where requests go in a store whose redirect leaves the outcome unknown.
+//! Tests which node a client asks next after an `unknown_redirect`.
 
 use super::servers::Server;
 use super::{PATIENCE, TestClient, load};

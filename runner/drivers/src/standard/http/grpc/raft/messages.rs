@@ -264,7 +264,8 @@ fn guess_of_no_pre_vote(request: &Search<'_>) -> Option<FieldSource> {
     };
     let field = request.left_over().find(may_mark)?;
 
-    let (name, message) = (field.dotted(), request.message.name());
+    let name = field.dotted();
+    let message = request.message.name();
     let mut guess = format!(
         "`{name}` in `{message}` was taken not to mark a pre-vote; confirm that with `raft.preVote = false`"
     );
