@@ -227,6 +227,19 @@ impl<'a> FailureGroup<'a> {
         earlier.all(|night| mostly_follow_crash(night) == Some(!follows_crash)).then_some(text)
     }
 
+    /// Returns whether the latest build with this crash has raised it in different source lines. Between two builds, an
+    /// edit may have moved a line.
+    pub(super) fn has_several_places(&self) -> bool {
+        let latest = &self.example().night.header;
+        let of_build = self.nights.iter().flatten().filter(|seen| {
+            let header = &seen.night.header;
+            header.files == latest.files && header.commit == latest.commit
+        });
+        let outputs = of_build.flat_map(|seen| &seen.failure.outputs);
+        let places = outputs.map(|output| &output.source_lines).filter(|lines| !lines.is_empty());
+        BTreeSet::from_iter(places).len() > 1
+    }
+
     /// Returns the titles of the other failures in the runs of the latest night.
     pub(super) fn other_titles(&self) -> BTreeSet<&'a str> {
         let all = self.latest().iter().flat_map(|own| own.run.findings());

@@ -27,6 +27,21 @@ impl<'a> Listing<'a> {
         plan: &'a NightPlan,
         journals: &[&NightJournal],
     ) -> Self {
+        let listing = Self::of_ids(group, plan, journals);
+        let has_pattern = listing.entries.iter().any(|entry| entry.has_crash_pattern());
+        if listing.reason.is_none() || has_pattern || !group.has_several_places() {
+            return listing;
+        }
+
+        let id = &listing.entries[0].id;
+        let advice = format!(
+            "{id} fits crashes in different source lines, which may be different bugs; \
+             give the entry a `log` that fits those that you accept"
+        );
+        Self { reason: None, advice: Some(advice), ..listing }
+    }
+
+    fn of_ids(group: &FailureGroup<'_>, plan: &'a NightPlan, journals: &[&NightJournal]) -> Self {
         // The ids of crashes may vary, so an entry whose pattern fits takes precedence over the id.
         let by_pattern = group.entry.filter(|entry| entry.has_crash_pattern());
         let by_pattern = by_pattern.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));

@@ -16,6 +16,16 @@ const REPORT_END_LINES: usize = 150;
 /// How many unindented lines are recorded of a crash that was not understood. They show what the process usually logs.
 const LAST_LINES: usize = 100;
 
+/// The words that fit every crash, in lower case.
+const GENERAL_WORDS: &str = "a abort aborted aborting above all an and application at been bug bye call called can \
+    cannot caught child cleaning closed closing code complete connections continue core crash crashed critical details died \
+    done down due dump dumped dumping during end ended err error errors event exception exit exited exiting failed \
+    failure fatal file finished for from giving go going goodbye goroutine halt halted halting has have in info \
+    internal is it js last log logs loop main more most node not now occurred of on panic pid please process program \
+    quit quitting recent report run running see server service severe shut shutdown shutting stack status stop stopped \
+    stopping store task terminate terminated terminating the this thread to trace traceback uncaught unexpected unhandled \
+    unrecoverable up warn warning was will with worker written wrong";
+
 /// What tells a fatal error from those at other places in the code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {
@@ -27,12 +37,38 @@ pub struct Cause {
     pub statement: Option<String>,
     /// The innermost error at its full length, without the file.
     pub message: String,
-    /// The lines of the message that the parser has not read.
+    /// The lines of the message that the parser has not read, and the statements that have called a helper.
     pub further_lines: Vec<String>,
+    /// The files and lines of the `functions`, up to the first one that is no helper.
+    pub places: Vec<String>,
     /// The index of the line after the trace, if the program may have survived this error and ended for a later one.
     pub after_trace: Option<usize>,
     /// Whether the error is only a record in the log, which does not say that the program ends.
     pub is_only_logged: bool,
+}
+
+impl Cause {
+    /// Returns whether the message only says that something has ended, as `worker exited with code 1` does. The reason
+    /// then stands before the report.
+    pub fn is_vague(&self) -> bool {
+        let Some((_class, text)) = self.message.split_once(": ") else { return false };
+        let words = text.split(|c: char| !c.is_alphanumeric());
+        let words = Vec::from_iter(words.filter(|word| word.contains(char::is_alphabetic)));
+        !words.is_empty() && words.into_iter().all(is_general_word)
+    }
+}
+
+/// Returns the exception whose trace ends directly before the report of `error`, as that of a thread which has died.
+pub fn exception_before<T: AsRef<str>>(lines: &[T], error: &FatalError) -> Option<Cause> {
+    let start = error.report.start;
+    let FatalError { source, cause, .. } = find(&lines[..start])?;
+    let is_adjacent = cause.after_trace.is_none_or(|after| after >= start);
+    (source == Source::Exception && !cause.functions.is_empty() && is_adjacent).then_some(cause)
+}
+
+/// Returns whether a word fits every crash.
+pub fn is_general_word(word: &str) -> bool {
+    GENERAL_WORDS.split_whitespace().any(|general| general.eq_ignore_ascii_case(word))
 }
 
 /// Returns whether a line is a record of an error, or `None` if it has no level.
@@ -74,6 +110,13 @@ pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let lines = after_survived_panics(lines);
     let error = find(lines);
     let mut parts = Vec::from_iter(error.iter().map(|error| error.report.clone()));
+    // The reason may stand before the report.
+    if let Some(error) = &error
+        && (error.cause.is_vague() || exception_before(lines, error).is_some())
+    {
+        parts.push(error.report.start.saturating_sub(LAST_LINES)..error.report.start);
+    }
+
     // If the error lacks its place or its message, the last lines must help to identify the crash.
     let needs_last_lines = error.is_none_or(|error| {
         let is_complete =

@@ -9,7 +9,9 @@ const LOGGER_FRAMES: usize = 6;
 
 /// The methods with which loggers end a program, in lower case and without a suffix such as `f`.
 const LOGGER_METHODS: [&str; 4] = ["panic", "dpanic", "fatal", "critical"];
-/// The words of which the names of helpers are made.
+/// The words with which the names of helpers begin, as in `mustOpen` or `checkState`.
+const HELPER_VERBS: [&str; 6] = ["assert", "check", "ensure", "must", "require", "verify"];
+/// The words of which the names of other helpers are made.
 const HELPER_WORDS: &str = "abort and assert assertion bail bug check cond crash die do ensure eq equal err error \
     exit expect fail failed failure fatal give halt handle if impl internal invariant is log new nil no not null ok on \
     or panic raise report require that throw true unreachable unwrap up verify with";
@@ -49,10 +51,17 @@ pub(super) fn place(frames: &[Frame]) -> Vec<&Frame> {
     own
 }
 
+/// Returns the helpers at the start of `own`, and the frame that has called them.
+pub(super) fn up_to_caller<'a, 'b>(own: &'a [&'b Frame]) -> &'a [&'b Frame] {
+    let helpers = own.iter().take_while(|frame| is_helper(&frame.function)).count();
+    &own[..own.len().min(helpers + 1)]
+}
+
 fn is_helper(function: &str) -> bool {
     let words = name_words(function);
     let Some(first) = words.first() else { return false };
-    first == "must" || words.iter().all(|word| is_among(word, HELPER_WORDS.split_whitespace()))
+    HELPER_VERBS.contains(&first.as_str())
+        || words.iter().all(|word| is_among(word, HELPER_WORDS.split_whitespace()))
 }
 
 /// Returns whether a word is one of the `names`, or a variant that formats its arguments, such as `fatalf`.

@@ -254,3 +254,34 @@ fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
         assert!(text.contains(advice), "{text}");
     }
 }
+
+#[test]
+fn an_id_does_not_accept_crashes_in_two_source_lines_of_one_build() {
+    let panic = |line: u32| {
+        crash(&format!(
+            "thread 'a' panicked at src/log.rs:{line}:9:\ncalled `Option::unwrap()` on a `None` value\n\
+             stack backtrace:\n   0: db::Log::cut"
+        ))
+    };
+    let run = |lines: &[u32]| run_with("crashes", lines.iter().copied().map(panic));
+    let listed = id(&run(&[12]));
+    assert_eq!(listed, id(&run(&[31])), "the id outlasts an edit");
+
+    for (conditions, runs, expected, why) in [
+        ("", vec![run(&[12]), run(&[12])], "valid: KNOWN 2", "one line"),
+        ("", vec![run(&[12]), run(&[31])], "invalid: NEW 2", "two lines in one night"),
+        ("", vec![run(&[12, 31])], "invalid: NEW 1", "two lines in one run"),
+        ("log = 'rs:12:'", vec![run(&[12, 31])], "invalid: NEW 1", "the pattern fits one of them"),
+        ("log = 'Log::cut'", vec![run(&[12, 31])], "valid: KNOWN 1", "the user accepts both"),
+    ] {
+        let night = with_entries(&entry(&listed, conditions), runs);
+        assert_eq!(judged(&night, &[]), expected, "{why}");
+    }
+
+    let tonight = with_entries(&entry(&listed, ""), vec![run(&[31])]);
+    let mut earlier = [with_entries("", vec![run(&[12])])];
+    assert_eq!(judged(&tonight, &earlier), "invalid: OLD 1", "the same build had another line");
+    assert!(markdown(&tonight, &earlier).contains("different source lines"));
+    earlier[0].header.files = "before an edit".to_owned();
+    assert_eq!(judged(&tonight, &earlier), "valid: KNOWN 1", "the line may have moved");
+}

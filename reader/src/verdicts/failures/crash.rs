@@ -4,12 +4,12 @@
 //! error or the place is unknown, the shapes of the process's last words take their place; see `last_words`.
 
 use super::crash_output::CrashOutput;
-use super::last_words::{LastWords, OutputLine};
+use super::last_words::{LastWords, OutputLine, is_of_network};
 use super::shape::{shape, source_lines, with_one_eof, without_keys};
 use super::signature::{CrashParts, LastWordsDigest};
 use super::{DistinctFailure, FailureKind, Gravity, Signature};
 use records::fatal_error::{FatalError, is_rust_panic};
-use records::logs::crash::{Cause, find_before, names_function};
+use records::logs::crash::{Cause, exception_before, find_before, names_function};
 use records::values::exit_status::ExitStatus;
 use records::values::hash::fnv1a;
 use records::values::text::label;
@@ -50,7 +50,7 @@ impl DistinctFailure {
         Self::of_exit(log, signal, None)
     }
 
-    /// Like [`Self::of_crash`]. The exit `code` tells crashes apart that have printed nothing specific.
+    /// Like [`Self::of_crash`]. The exit `code` tells crashes apart that have printed no error.
     pub(in crate::verdicts) fn of_exit(
         log: &[String],
         signal: Option<i32>,
@@ -91,15 +91,24 @@ impl DistinctFailure {
         );
 
         let mut parts = parts(identity.error, &cause);
-        if unknown.is_some() || !identity.words.is_empty() {
+        if unknown.is_some() || !identity.words.is_empty() || !identity.context.is_empty() {
             parts.last_words = Some(LastWordsDigest {
                 words: hash(&identity.words),
                 source_lines: identity.source_lines,
                 context: hash(&identity.context),
             });
         }
+
+        let mut output = CrashOutput::new(&lines, &identity.own, &identity.telling, signal);
+        if is_understood {
+            // The message of a Rust panic has its place.
+            let places = cause.places.iter().chain([&cause.message]);
+            output
+                .source_lines
+                .extend(places.flat_map(|text| source_lines(text)).map(str::to_owned));
+        }
         Self {
-            outputs: vec![CrashOutput::new(&lines, &identity.own, &identity.telling, signal)],
+            outputs: vec![output],
             ..Self::new(Signature::of_crash(parts), Gravity::Crash, title)
         }
     }
@@ -140,7 +149,7 @@ impl Identity {
 
         // The crash's own lines are the first of its report, and all later ones except notices.
         let start = error.report.start;
-        let own = BTreeSet::from_iter(
+        let mut own = BTreeSet::from_iter(
             (start..lines.len()).filter(|at| *at == start || !lines[*at].is_notice),
         );
         // A pattern for this crash is built from the `telling` lines: those that hold the message,
@@ -158,13 +167,18 @@ impl Identity {
                 .copied()
                 .find(|index| *index != start && lines[*index].text.contains(function))
         });
-        let telling = of_message.chain(of_functions).chain(later).collect();
-        Self { error: error_words(&cause.error), words, own, telling, ..Self::default() }
+        let mut telling = BTreeSet::from_iter(of_message.chain(of_functions).chain(later));
+
+        let reason = reason_before(lines, error);
+        let context = reason.iter().map(|index| lines[*index].shape.clone()).collect();
+        own.extend(&reason);
+        telling.extend(reason);
+        Self { error: error_words(&cause.error), words, context, own, telling, ..Self::default() }
     }
 
     /// Identifies a panic of Rust without a backtrace. Other panics often follow it, so the last lines would vary.
     fn of_bare_panic(lines: &[OutputLine<'_>], error: &FatalError) -> Self {
-        let own = BTreeSet::from_iter(error.report.clone());
+        let own = BTreeSet::from_iter(error.report.clone().chain(reason_before(lines, error)));
         let heading = lines[error.report.start].text;
         let mut identity = Self::of_report(lines, error);
         identity.error = error_words(&without_keys(&error.cause.error));
@@ -190,7 +204,7 @@ impl Identity {
 
         let specific =
             Vec::from_iter(found.lines.iter().copied().filter(|at| lines[*at].is_specific));
-        if specific.is_empty() {
+        if !specific.iter().any(|index| lines[*index].is_alarming) {
             context.extend(code.map(|code| code.to_string()));
         }
 
@@ -213,6 +227,21 @@ impl Identity {
         let source_lines = numbers.map(str::to_owned).collect();
         Self { error, words, source_lines, context, quotation: Some(quotation), own, telling }
     }
+}
+
+/// Returns the indexes of the last words before a report, if its message gives no reason or it follows another exception.
+fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
+    let earlier = &lines[..error.report.start];
+    let earlier = Vec::from_iter(earlier.iter().map(|line| line.text.to_owned()));
+    // Under faults, threads die of errors of the network at any time.
+    let follows_exception =
+        exception_before(&earlier, error).is_some_and(|cause| !is_of_network(&cause.message));
+    if !follows_exception && !error.cause.is_vague() {
+        return Vec::new();
+    }
+
+    // The lines are read again, because a line that the report repeats is no ordinary one.
+    LastWords::of(&OutputLine::read_all(&earlier), false).lines
 }
 
 /// Returns the line that best says why a process has exited, if no parser has found its error.
@@ -252,7 +281,7 @@ pub(crate) fn error_words(error: &str) -> String {
     with_one_eof(&without_details(error))
 }
 
-fn hash(shapes: &[String]) -> String {
+pub(super) fn hash(shapes: &[String]) -> String {
     format!("{:016x}", fnv1a(shapes.join("\n").as_bytes()))
 }
 

@@ -26,6 +26,9 @@ pub struct CrashOutput {
     pub(super) signal: Option<i32>,
     /// A regular expression that fits this crash with any data. Empty if the crash has printed nothing.
     pub pattern: String,
+    /// The numbers of the source lines that raised the error, if the id leaves them out so as to outlast edits.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub source_lines: Vec<String>,
 }
 
 impl CrashOutput {
@@ -58,7 +61,8 @@ impl CrashOutput {
 
         // With `(?s)`, the `.*` between two parts also matches line breaks.
         let flag = if parts.len() > 1 { "(?s)" } else { "" };
-        Self { earlier, own, signal, pattern: format!("{flag}{}", parts.join(".*")) }
+        let pattern = format!("{flag}{}", parts.join(".*"));
+        Self { earlier, own, signal, pattern, source_lines: Vec::new() }
     }
 
     /// Returns whether the lines of the crash itself fit a pattern.
@@ -102,12 +106,14 @@ impl CrashOutput {
         })
     }
 
-    /// Adds the output of a further occurrence to `outputs`. Of outputs that differ only in digits, one is kept, with
-    /// the earlier lines that all have.
+    /// Adds the output of a further occurrence to `outputs`. Of outputs that differ only in digits, and not in
+    /// their source lines, one is kept, with the earlier lines that all have.
     pub(super) fn add_to(self, outputs: &mut Vec<Self>) {
         let letters = |line: &String| line.replace(char::is_numeric, "");
-        let is_alike =
-            |kept: &&mut Self| kept.own.iter().map(letters).eq(self.own.iter().map(letters));
+        let is_alike = |kept: &&mut Self| {
+            kept.source_lines == self.source_lines
+                && kept.own.iter().map(letters).eq(self.own.iter().map(letters))
+        };
         match outputs.iter_mut().find(is_alike) {
             Some(kept) => {
                 let shared = BTreeSet::from_iter(self.earlier.iter().map(letters));

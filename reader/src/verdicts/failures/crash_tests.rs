@@ -294,10 +294,12 @@ fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
 }
 
 #[test]
-fn the_exit_code_tells_silent_exits_apart() {
-    let [one, other] =
-        [3, 4].map(|code| DistinctFailure::of_exit(&["bye".to_owned()], None, Some(code)));
-    assert_ne!(one.id(), other.id());
+fn the_exit_code_tells_exits_without_an_error_apart() {
+    for line in ["bye", "applied entry 7"] {
+        let [one, other] =
+            [3, 4].map(|code| DistinctFailure::of_exit(&[line.to_owned()], None, Some(code)));
+        assert_ne!(one.id(), other.id(), "{line}");
+    }
 }
 
 #[test]
@@ -306,4 +308,79 @@ fn a_title_names_the_caller_of_a_function_that_only_raises_the_error() {
         "^\nError: gap\n    at Logger.fatal (logger.js:3:9)\n    at cut (log.js:12:3)\nNode.js v20";
     let failure = DistinctFailure::of_output(&Vec::from_iter(output.lines().map(str::to_owned)));
     assert_eq!(failure.title, "a node crashed: Error: gap (log.js) · in cut");
+}
+
+/// Returns a traceback of Python with these functions and their statements, the innermost last.
+fn traceback(frames: &[(&str, &str)], message: &str) -> String {
+    let frames = frames.iter().map(|(function, statement)| {
+        format!("  File \"db.py\", line 3, in {function}\n    {statement}\n")
+    });
+    format!("Traceback (most recent call last):\n{}{message}\n", frames.collect::<String>())
+}
+
+#[test]
+fn what_surrounds_a_shared_error_tells_crashes_apart() {
+    let worker = traceback(&[("work", "%()")], "TypeError: bad call");
+    let supervisor = traceback(&[("main", "raise Died()")], "Died: worker 7 exited with code 1");
+    let helper = [("step", "require(%)"), ("require", "raise Broken()")];
+    for (form, why) in [
+        (format!("{worker}{supervisor}"), "a supervisor raises an error of its own"),
+        (worker + &traceback(&[("main", "raise Gone()")], "Gone: no applier"), "a thread has died"),
+        (
+            "^\nError: gap\n    at % (a.js:1:1)\nNode.js v20\nb.js:4\n^\n\
+             Error: child exited\n    at run (b.js:4:1)\nNode.js v20"
+                .into(),
+            "a child and its parent print the same last line",
+        ),
+        (
+            format!("12:00:01 ERROR cannot %\n{}", go_panic("fatal error", "db.run")),
+            "the reason is logged before the panic",
+        ),
+        (traceback(&helper, "Broken: invariant"), "one function calls a helper twice"),
+        (go_panic("EOF", "db.fail db.checkState db.% db.run"), "a verb names the helper"),
+        (
+            "12:00:01 ERROR cannot %\n12:00:01 INFO stopping raft\nwrapper: removing the socket"
+                .into(),
+            "a wrapper speaks after the shutdown",
+        ),
+        (
+            "committed entry 7 was % away\ndb: db.cc:12: void die(): Assertion `false' failed."
+                .into(),
+            "the reason has a word of progress",
+        ),
+    ] {
+        let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
+        assert!(!one.shares_id(&other), "{why}");
+    }
+}
+
+#[test]
+fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
+    let died = "Illegal division by zero at db.pl line 3.";
+    for (earlier, output, why) in [
+        ("12:00:01 ERROR bad request\n", go_panic("no entry", "db.run"), "the panic has a reason"),
+        (
+            &traceback(&[("send", "socket.send(data)")], "BrokenPipeError: [Errno 32] Broken pipe"),
+            traceback(&[("cut", "raise Gap()")], "Gap: no entry 7"),
+            "a peer was down",
+        ),
+        ("cannot send to n2, retrying\n", died.to_owned(), "the process went on"),
+        (
+            "12:00:01 ERROR bad request\n12:00:02 INFO put 1\n12:00:03 INFO put 2\n",
+            died.to_owned(),
+            "its usual work followed",
+        ),
+    ] {
+        let id = crash(&output, None).id();
+        assert_eq!(crash(&format!("{earlier}{output}"), None).id(), id, "{why}");
+    }
+}
+
+#[test]
+fn a_reason_before_a_vague_panic_keeps_the_id_of_0_8_as_a_former_id() {
+    let panic = go_panic("fatal error", "db.run");
+    let [bare, explained] =
+        ["", "ERROR no entry\n"].map(|log| crash(&format!("{log}{panic}"), None));
+    assert!(explained.has_id(&bare.id()));
+    assert!(explained.signature.may_equal(&bare.signature), "the line may be there by chance");
 }

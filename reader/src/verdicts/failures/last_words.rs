@@ -6,7 +6,7 @@
 //! line too few gives two crashes one id.
 
 use super::shape::{shape, source_lines};
-use records::logs::crash::is_error_record;
+use records::logs::crash::{is_error_record, is_general_word};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -16,25 +16,22 @@ const SHUTDOWN_LINES: usize = 60;
 /// How many ordinary lines other threads may print in a row, in the middle of a trace.
 const INTERLEAVED_LINES: usize = 2;
 
-/// The words that fit every crash, in lower case.
-const GENERAL_WORDS: &str = "a abort aborted aborting above all an and application at been bug bye call called can \
-    cannot caught cleaning closed closing code complete connections continue core crash crashed critical details died \
-    done down due dump dumped dumping during end ended err error errors event exception exit exited exiting failed \
-    failure fatal file finished for from giving go going goodbye goroutine halt halted halting has have in info \
-    internal is it js last log logs loop main more most node not now occurred of on panic pid please process program \
-    quit quitting recent report run running see server service severe shut shutdown shutting stack status stop stopped \
-    stopping store terminate terminated terminating the this to trace traceback uncaught unexpected unhandled \
-    unrecoverable up warn warning was will with worker written wrong";
 /// Parts of the words with which a line says that something is wrong, in lower case. A space is the edge of a word.
 const ALARMS: &str = "error|exception|fail|fatal|panic|assert|abort|crash|cannot|can t |unable| not | no |n t |corrupt|\
     invalid|illegal|mismatch|missing|unexpected|unknown|uncaught|unhandled|violat|inconsisten|wrong| bad |broken| lost |\
     denied|refused|overflow|out of| too |twice|duplicate| back |backward| gap | torn |fault| died |sigsegv";
 /// Parts of the errors of a server that cannot reach another one, in lower case.
-const NETWORK_ERRORS: [&str; 6] =
-    ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe"];
+const NETWORK_ERRORS: [&str; 7] =
+    ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe", "brokenpipe"];
 /// The words with which a process reports its progress, in lower case.
 const PROGRESS_WORDS: &str = "accepted applied became committed compacted connected elected heartbeat listening loaded \
     opened ready received recovered replayed sent served serving started starting took wrote";
+/// The words that turn a report of progress into a complaint, as in `committed entry 7 was overwritten`.
+const COMPLAINT_WORDS: &str = "above after again ahead already although are before behind below beyond but differs \
+    exceeds expected has instead is past than was were while without";
+/// Parts of the words with which a process announces the steps of its shutdown, in lower case.
+const SHUTDOWN_WORDS: [&str; 8] =
+    ["bye", "clean", "clos", "exit", "flush", "shut", "stop", "terminat"];
 
 /// The indexes of the lines that tell a crash from others.
 #[derive(Debug, Default)]
@@ -72,7 +69,7 @@ impl<'a> OutputLine<'a> {
             line.is_repeated = shapes.iter().filter(|shape| **shape == line.shape).count() > 1;
             let is_specific = |word: &&str| {
                 let is_of_logger = line.is_record && prefix.contains(*word);
-                !is_of_logger && !is_among(word, GENERAL_WORDS)
+                !is_of_logger && !is_general_word(word)
             };
             // One word may be only the name of the program, but beside an alarm it may name the error.
             let needed = if line.is_alarming { 1 } else { 2 };
@@ -125,7 +122,15 @@ impl<'a> OutputLine<'a> {
     }
 
     fn reports_progress(&self) -> bool {
-        !self.is_alarming && self.shape.split(' ').any(|word| is_among(word, PROGRESS_WORDS))
+        let has_any = |list| self.shape.split(' ').any(|word| is_among(word, list));
+        let is_complaint = self.is_alarming || has_any(COMPLAINT_WORDS);
+        // A process that tries again has not given up, whatever else the line says.
+        has_any("retrying") || (has_any(PROGRESS_WORDS) && !is_complaint)
+    }
+
+    fn announces_shutdown(&self) -> bool {
+        let shape = self.shape.to_lowercase();
+        !self.is_repeated && SHUTDOWN_WORDS.iter().any(|part| shape.contains(part))
     }
 }
 
@@ -133,6 +138,25 @@ impl<'a> OutputLine<'a> {
 pub(in crate::verdicts) fn is_of_network(error: &str) -> bool {
     let error = error.to_lowercase();
     NETWORK_ERRORS.iter().any(|part| error.contains(part))
+}
+
+/// Returns whether the harmless line at `index` follows an error, and nothing shows that the process went on with its
+/// work in between. A wrapper prints its own words only after the whole shutdown of its server.
+fn follows_error(lines: &[OutputLine<'_>], index: usize) -> bool {
+    let is_error = |line: &OutputLine<'_>| {
+        line.is_detail || (line.is_specific && line.is_alarming && !line.is_repeated)
+    };
+    let Some(error) = lines[..index].iter().rposition(is_error) else { return false };
+    if is_of_network(lines[error].text) || lines[error].reports_progress() {
+        return false;
+    }
+
+    let between = &lines[error + 1..=index];
+    if between.iter().any(OutputLine::announces_shutdown) {
+        between.len() <= SHUTDOWN_LINES
+    } else {
+        between.len() <= INTERLEAVED_LINES && between.iter().all(|line| !line.is_repeated)
+    }
 }
 
 fn is_among(word: &str, list: &str) -> bool {
@@ -219,7 +243,7 @@ impl Search {
         if !self.needs_heading
             && (is_harmless_record || (self.has_error && line.reports_progress()))
         {
-            return false;
+            return follows_error(lines, index);
         }
         self.take(line, index);
         true
@@ -249,6 +273,10 @@ impl Search {
             self.found.context.push(index);
             return false;
         }
+        if follows_error(lines, index) {
+            return true;
+        }
+
         // A process may dump its state after its error, in lines of one shape.
         let before_dump = lines[..index].iter().rfind(|earlier| earlier.shape != line.shape);
         !line.is_record

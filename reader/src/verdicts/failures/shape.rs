@@ -10,7 +10,7 @@ const DATA: &str = "…";
 
 /// The ways in which a message names a key. A word after `key` may also say what is wrong with it.
 const KEYS: [&str; 4] = [
-    r#"(?i:\bkey(?:error)?)\\?["']?[ =:(]+b?\\?["'`][^\s"'`]*["'`]"#,
+    r#"(?i:\bkey)\\?["']?[ =:(]+b?\\?["'`][^\s"'`]*["'`]"#,
     r"\bkey(?:=\S+|:? \S*[0-9]\S*)",
     r"\b(?:for|of|on|at|in) key \S+",
     r"\bkey \S+ (?:is|was|has|does|not)\b",
@@ -111,6 +111,7 @@ mod tests {
     fn what_may_be_the_cause_is_a_part_of_a_shape() {
         for (one, other, why) in [
             ("key missing", "key expired", "the word after `key` may be no key"),
+            ("KeyError: 'term'", "KeyError: 'index'", "the key may be the name of a field"),
             ("error=\"timeout\"", "error=\"corrupt\"", "quotes may hold the error"),
             ("write: errno 5", "write: errno 28", "the number names the error"),
             ("cannot open /a/wal", "cannot open /a/snapshot", "the files have different roles"),

@@ -67,8 +67,10 @@ impl CrashParts {
             return !self.error.is_empty();
         }
 
-        let [own_words, other_words] =
-            [self, other].map(|parts| parts.last_words.as_ref().map(|digest| &digest.words));
+        // A digest may hold only a context.
+        let no_words = super::crash::hash(&[]);
+        let [own_words, other_words] = [self, other]
+            .map(|parts| parts.last_words.as_ref().map_or(&no_words, |digest| &digest.words));
         self.place == other.place && own_words == other_words
     }
 }

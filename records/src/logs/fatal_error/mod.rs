@@ -168,6 +168,12 @@ impl FatalError {
         let rest = unread::rest_of_message(lines, report);
         // Other threads may log in the middle of a message.
         let further_lines = lines[rest.clone()].iter().filter(|line| !is_notice(line));
+        let raising = raisers::up_to_caller(own);
+        // The statement in a helper is the same for all its callers.
+        let callers = raising.iter().skip(1).filter(|_| report.statement.is_some());
+        let calls = callers.filter_map(|frame| lines.get(frame.line + 1));
+        let calls = calls.filter(|line| line.starts_with("    "));
+
         let cause = Cause {
             error: match own.first().filter(|frame| !frame.place.is_empty()) {
                 Some(frame) => format!("{} ({})", limited(words), frame.place),
@@ -176,7 +182,8 @@ impl FatalError {
             functions: own.iter().map(name).collect(),
             statement: report.statement.map(limited),
             message: words.to_owned(),
-            further_lines: further_lines.map(|line| (*line).to_owned()).collect(),
+            further_lines: further_lines.chain(calls).map(|line| (*line).to_owned()).collect(),
+            places: raising.iter().map(|frame| frame.place.clone()).collect(),
             after_trace: unread::after_trace(lines, report).filter(|_| source.is_survivable()),
             is_only_logged: source == Source::Record,
         };
