@@ -45,6 +45,13 @@ pub(crate) fn merge(
     // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
 
+    // If a machine has not run tonight, its folder may still hold the shard of an earlier night.
+    let commits = shards.values().filter_map(|shard| shard.header.commit.as_ref());
+    if BTreeSet::from_iter(commits).len() > 1 {
+        let why = "the shards tested different commits, so no commit had all runs";
+        writer.append(JournalLine::Gap(why.to_owned()))?;
+    }
+
     for number in 1..=count {
         let Some(shard) = shards.get(&number) else {
             writer.append(JournalLine::Gap(format!("shard {number}/{count} is missing")))?;

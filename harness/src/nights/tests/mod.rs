@@ -375,6 +375,24 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
 }
 
 #[test]
+fn shards_of_different_commits_are_no_whole_night() {
+    for (commit, gaps, why) in [
+        (Some("c1"), 0, "both shards have one commit"),
+        (Some("c0"), 1, "the second shard is left over from an earlier night"),
+        (None, 0, "the second machine does not know its commit"),
+    ] {
+        let shards = tempfile::tempdir().unwrap();
+        let results = tempfile::tempdir().unwrap();
+        let [first, second] = [1, 2].map(|number| header(1, Shard { number, count: 2 }));
+        for header in [first, NightHeader { commit: commit.map(str::to_owned), ..second }] {
+            JournalWriter::create(shards.path(), header).unwrap().append(JournalLine::End).unwrap();
+        }
+        let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+        assert_eq!(merged.gaps.len(), gaps, "{why}");
+    }
+}
+
+#[test]
 fn merging_joins_what_the_shards_have_played() {
     use records::moments::{read_shared, update_shared, usual_shared_file};
     let shards = tempfile::tempdir().unwrap();
