@@ -25,7 +25,7 @@ copy_files moments.json series.html series.json
 copy_files 2*/{journal.jsonl,night.json,index.html,summary.md,junit.xml}
 for run in 2* 2*/runs/2*; do
   copy_files "$run"/report.html \
-    "$run"/{verdict,plan,deployment,inventory,disks,moments,network,growth,exact,rate,rates,causes}.json \
+    "$run"/{verdict,plan,deployment,inventory,disks,moments,network,growth,exact,rate,rates,causes,tested}.json \
     "$run"/{history,counterexample,faults,cluster,messages,limits,states,assertions,waits,shards,revisions,calls,trials}.jsonl \
     "$run"/{clients.log,setup.log,console.log,nodes/*/log,containers/*.log}{,.times}
 done

@@ -90,7 +90,7 @@ pub(crate) enum Command {
     Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
-    /// Remove cached images, and what dead runs have left in Docker
+    /// Empty the cache, and remove what dead runs have left in Docker
     Clean(CleanArgs),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),

@@ -4,11 +4,13 @@
 //! `jobs` says how many run at a time, for which `throttle` finds out how many the machine bears.
 //! `played` says which runs are alike.
 //! `trials` keeps what each run says about a failure, and `rate` says how many passes show that it has stopped.
+//! `failed_code` notes which files a failed run has tested.
 //! For `shrink` and `retest`, `choice` finds the failure.
 //! For series and nights, `steering` chooses the faults, spellings and settings that a run leaves out.
 
 mod choice;
 mod command;
+pub(crate) mod failed_code;
 mod jobs;
 mod played;
 mod pool;

@@ -74,18 +74,27 @@ impl<T: Send + 'static> RunPool<T> {
 
     /// Adds a run whose work phase lasts `time`. It starts during the next wait.
     pub(crate) fn add(&mut self, tag: T, command: RunCommand, time: Duration) {
-        self.add_in(&self.results.clone(), tag, command, time);
+        let directory = None;
+        self.add_in(&self.results.clone(), directory, tag, command, time);
     }
 
-    /// Like [`Self::add`], for a run whose folder goes into other `results`.
-    pub(crate) fn add_in(&mut self, results: &Path, tag: T, command: RunCommand, time: Duration) {
+    /// Like [`Self::add`], for a run whose folder goes into other `results`. If it starts in another `directory`, all
+    /// paths must be absolute.
+    pub(crate) fn add_in(
+        &mut self,
+        results: &Path,
+        directory: Option<PathBuf>,
+        tag: T,
+        command: RunCommand,
+        time: Duration,
+    ) {
         let command = command.with("results", results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
         let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
         let time = if command.flags.contains_key("exact") { exact::time_limit(time) } else { time };
         let is_stopping = self.is_stopping.subscribe();
         let run = async move {
-            let ended = execute(&command, time + grace, is_stopping).await;
+            let ended = execute(&command, directory, time + grace, is_stopping).await;
             let without_verdict =
                 |why| RunEnd { document: failed(why), exit: Exit::Error, errors: String::new() };
             (tag, ended.unwrap_or_else(without_verdict))
@@ -131,12 +140,16 @@ fn failed(why: String) -> VerdictDocument {
 /// Executes a run in a child process. Fails if the child cannot be started or read, or exceeds `limit`.
 async fn execute(
     run: &RunCommand,
+    directory: Option<PathBuf>,
     limit: Duration,
     mut is_stopping: watch::Receiver<bool>,
 ) -> Result<RunEnd, String> {
     let mut command = Command::new("/proc/self/exe");
     // The child names the program in its errors, which a series shows.
     command.arg0(program::path()).args(run.words()).env_remove("COLUMNS").stdin(Stdio::null());
+    if let Some(directory) = directory {
+        command.current_dir(&directory).env("PWD", directory);
+    }
 
     // Ctrl-C must not reach the child, which would report a run that was cut short.
     command.process_group(0).kill_on_drop(true);

@@ -32,6 +32,9 @@ pub(crate) fn undecided_note(runs: u64) -> Option<String> {
 }
 
 impl FailureRate {
+    /// How many failures give a rate that is worth having.
+    pub(crate) const ENOUGH_FAILURES: usize = 4;
+
     /// Counts the runs that have tested for a failure.
     pub(crate) fn of(outcomes: impl Iterator<Item = TrialOutcome>) -> Self {
         let mut rate = Self::default();
@@ -45,6 +48,12 @@ impl FailureRate {
     /// A single failure gives no rate, because its run was picked for failing.
     pub(crate) fn is_known(self) -> bool {
         self.failures >= 2
+    }
+
+    /// Returns whether replays with this rate need no help from runs with other seeds. Those are less like further
+    /// replays, and mostly fail far less often.
+    pub(crate) fn stands_alone(self) -> bool {
+        self.failures >= Self::ENOUGH_FAILURES
     }
 
     /// Returns the chance that all failures fall among these runs and none among `passes` more, although nothing has

@@ -1,9 +1,10 @@
 //! `trials.jsonl` in the folder of a failed run: a line for each later run that looked for one of its failures.
 //!
-//! A line is written when its run ends, so an interrupted command loses nothing. A version counts as failing once any
-//! trial has failed on it. The trials on other versions say nothing about the rate, because they may have tested a fix.
+//! A line is written when its run ends, so an interrupted command loses nothing. A version counts as failing once the
+//! run or any trial has failed on it. The trials on other versions say nothing about the rate, because they may have
+//! tested a fix.
 
-use super::{FailureRate, Likeness, Played};
+use super::{FailureRate, Likeness, Played, failed_code};
 use crate::exact::TestedFiles;
 use reader::output::terminal::announce;
 use reader::verdicts::VerdictDocument;
@@ -40,19 +41,36 @@ pub(crate) struct KeptTrial {
     pub(crate) setup: Played,
 }
 
+impl KeptTrial {
+    /// Returns whether `retest` has played the failed run's own plan.
+    fn is_replay(&self) -> bool {
+        self.setup.is_own_plan() && self.run.starts_with(RunFolder::at(Path::new("")).retests())
+    }
+}
+
 /// Keeps the trials of one command.
 #[derive(Clone)]
 pub(crate) struct TrialLog {
     version: String,
+    /// Whether the trials run on a copy of the files, which may lack some that the server needs.
+    is_of_copy: bool,
 }
 
 impl TrialLog {
     pub(crate) fn new(plan: &Plan) -> Self {
-        Self::of_version(&TestedFiles::version(plan))
+        Self::of_version(&TestedFiles::of_plan(plan).version())
     }
 
     pub(crate) fn of_version(version: &str) -> Self {
-        Self { version: version.to_owned() }
+        Self { version: version.to_owned(), is_of_copy: false }
+    }
+
+    pub(crate) fn version(&self) -> &str {
+        &self.version
+    }
+
+    pub(crate) fn of_copy(version: &str) -> Self {
+        Self { is_of_copy: true, ..Self::of_version(version) }
     }
 
     /// Notes in the folder of the `failed` run what the `trial`, which has `found` these failures, says about
@@ -72,6 +90,9 @@ impl TrialLog {
             }
             Err(_) => std::path::absolute(trial.root()).unwrap_or_default(),
         };
+
+        // A copy that does not have the failure may be incomplete, so its other failures need not be the old code's.
+        let found = if self.is_of_copy && outcome != TrialOutcome::Failed { &[] } else { found };
         let others = found.iter().filter(|other| !other.shares_id(failure));
         let beside = others.map(DistinctFailure::id).collect();
         write(failed, &KeptTrial { outcome, run, beside, ..self.untested(failure, setup) });
@@ -151,6 +172,7 @@ pub(crate) struct KeptTrials {
     failed: RunFolder,
     failure: DistinctFailure,
     trials: Vec<KeptTrial>,
+    failing_versions: BTreeSet<String>,
     /// How many trials played the run's own plan, on any version.
     pub(crate) replay_count: usize,
     /// Whether `shrink` has tried a schedule, on any version.
@@ -166,38 +188,55 @@ impl KeptTrials {
     ) -> Self {
         let mut trials = earlier;
         trials.extend(read(failed));
+        Self::of(&[failed], failure, trials)
+    }
+
+    /// Reads the trials of one failure of several runs, which must not be empty.
+    pub(crate) fn read_all(failed: &[&RunFolder], failure: &DistinctFailure) -> Self {
+        let mut trials = Vec::from_iter(failed.iter().flat_map(|run| read(run)));
+        // The folders of retests sort by time.
+        trials.sort_by(|a, b| a.run.cmp(&b.run));
+        Self::of(failed, failure, trials)
+    }
+
+    fn of(failed: &[&RunFolder], failure: &DistinctFailure, mut trials: Vec<KeptTrial>) -> Self {
         trials.retain(|trial| failure.has_id(&trial.failure));
         let replay_count = trials.iter().filter(|trial| trial.setup.is_own_plan()).count();
         let has_schedules = trials
             .iter()
             .any(|trial| !trial.setup.is_own_plan() && !trial.setup.is_like(&Played::kept_state()));
-        let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);
-        let failing = BTreeSet::from_iter(with_failure.map(|trial| trial.version.clone()));
+
+        // The original code is the oldest version, even if its copy was played after a partial fix.
+        let originals =
+            BTreeSet::from_iter(failed.iter().filter_map(|run| failed_code::version(run)));
+        trials.sort_by_key(|trial| !originals.contains(&trial.version));
+
         // A version that never showed the failure may have fixed it, so its trials do not count.
-        trials.retain(|trial| failing.contains(&trial.version));
+        let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);
+        let mut failing_versions = originals;
+        failing_versions.extend(with_failure.map(|trial| trial.version.clone()));
+        trials.retain(|trial| failing_versions.contains(&trial.version));
         Self {
-            failed: failed.clone(),
+            failed: failed[0].clone(),
             failure: failure.clone(),
             trials,
+            failing_versions,
             replay_count,
             has_schedules,
         }
     }
 
-    /// Reads the trials of one failure of several runs, which must not be empty.
-    pub(crate) fn read_all(failed: &[&RunFolder], failure: &DistinctFailure) -> Self {
-        let earlier = failed[1..].iter().flat_map(|run| read(run)).collect();
-        let mut kept = Self::read(failed[0], failure, earlier);
-        // The folders of retests sort by time.
-        kept.trials.sort_by(|a, b| a.run.cmp(&b.run));
-        kept
+    /// Keeps only the replays of `retest`. The runs of a series are in the files of all its failed runs.
+    pub(crate) fn of_retests(mut self) -> Self {
+        self.trials.retain(KeptTrial::is_replay);
+        self
     }
 
-    /// Keeps only the trials of `retest`. The runs of a series are in the files of all its failed runs.
-    pub(crate) fn of_retests(mut self) -> Self {
-        let retests = RunFolder::at(Path::new("")).retests();
-        self.trials.retain(|trial| trial.run.starts_with(&retests));
-        self
+    /// Returns how many replays `retest` has played, also undecided ones, and how many of them failed.
+    pub(crate) fn attempts(&self) -> FailureRate {
+        let replays = self.trials.iter().filter(|trial| trial.is_replay());
+        let runs = replays.clone().count();
+        FailureRate { runs, ..FailureRate::of(replays.map(|trial| trial.outcome)) }
     }
 
     /// Returns the ids of the other failures that were seen on the versions with this one.
@@ -209,13 +248,19 @@ impl KeptTrials {
         self.trials.iter().map(|trial| &trial.setup).collect()
     }
 
+    /// Returns the trials that give the rate with `setup`.
     fn with_setup(&self, setup: &Played) -> Vec<&KeptTrial> {
-        self.trials.iter().filter(|trial| trial.setup.is_like(setup)).collect()
+        let mut trials =
+            Vec::from_iter(self.trials.iter().filter(|trial| trial.setup.is_like(setup)));
+        if setup.is_own_plan() && self.attempts().stands_alone() {
+            trials.retain(|trial| trial.is_replay());
+        }
+        trials
     }
 
     /// Returns whether the failure has shown on the version that `log` is for.
     pub(crate) fn has_failed_on(&self, log: &TrialLog) -> bool {
-        self.trials.iter().any(|trial| trial.version == log.version)
+        self.failing_versions.contains(&log.version)
     }
 
     /// A search keeps the setups that were lucky. So a longer run that passed counts too, because it was a shorter one first.
@@ -393,7 +438,7 @@ mod tests {
             ("fixed", "other", "kill", Failed),
         ];
         for (seed, (version, error, schedule, outcome)) in trials.into_iter().enumerate() {
-            let log = TrialLog { version: version.to_owned() };
+            let log = TrialLog::of_version(version);
             log.keep(&failed, &crash(error), &setup(seed, schedule), (&failed, &[]), outcome);
         }
 
@@ -436,7 +481,7 @@ mod tests {
                 .lasting(Duration::from_secs(seconds))
         };
 
-        let log = TrialLog { version: String::new() };
+        let log = TrialLog::of_version("");
         for (seconds, outcome) in [(4, Failed), (4, Failed), (9, Failed), (9, Passed), (2, Passed)]
         {
             log.keep(&failed, &crash("sought"), &setup(seconds), (&failed, &[]), outcome);

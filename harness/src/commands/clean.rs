@@ -1,4 +1,4 @@
-//! `harness clean`: removes what dead runs have left in the container engine, and the images of exact runs.
+//! `harness clean`: removes what dead runs have left in the container engine, and empties the cache.
 //!
 //! The supervisor of every run with containers ends with this command, and names its own run by hidden flags.
 
@@ -18,12 +18,12 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     }
 
     let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
-    let removed_images = exact::clear_cache()?;
-    if let Some(summary) = &removed_images {
+    let removed_caches = exact::clear_cache()?;
+    for summary in &removed_caches {
         say(summary.clone())?;
     }
     // A machine without `docker` has nothing else to clean.
-    if removed_images.is_some() && exact::on_path("docker").is_none() {
+    if !removed_caches.is_empty() && exact::on_path("docker").is_none() {
         return Ok(Exit::Valid);
     }
 
@@ -31,7 +31,7 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
         Failure::environment(why)
             .hint("`harness clean` needs the `docker` program and the right to use its engine")
     })?;
-    if runs.is_empty() && removed_images.is_none() {
+    if runs.is_empty() && removed_caches.is_empty() {
         say("No run has left anything.".to_owned())?;
     }
 

@@ -18,8 +18,8 @@ use std::path::Path;
 /// Returns the plan of the only run, or of the first run of a series.
 pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if let Some(path) = &args.replay {
-        let needs_checkout = false;
-        return replay_plan(args, path, needs_checkout);
+        let checkout = None;
+        return replay_plan(args, path, checkout);
     }
     if starts_containers(&args.request.system) {
         terminal::announce(args.output.quiet, "Reading", &args.request.system);
@@ -37,12 +37,12 @@ pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
 
 /// Reads the plan of the run at `path`, adapts it to `args`, checks it, and announces which files it tests.
 ///
-/// The plan uses the system's files in the current checkout. If the checkout lacks them, that is an error with
-/// `needs_checkout`, and otherwise the plan uses the files of the original run.
+/// The plan uses the system's files in `checkout`, which must have them. Without one, it uses those of the current
+/// checkout, or else those of the original run.
 pub(super) fn replay_plan(
     args: &RunArgs,
     path: &Path,
-    needs_checkout: bool,
+    checkout: Option<&Path>,
 ) -> Result<Plan, Failure> {
     let folder = RunFolder::open(path).map_err(|e| {
         Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
@@ -67,7 +67,7 @@ pub(super) fn replay_plan(
         }
     }
 
-    locate_files(&mut plan, &folder, args, needs_checkout)?;
+    locate_files(&mut plan, &folder, args, checkout)?;
     if let Some(hosts) = &args.request.hosts {
         plan.move_to(hosts)?;
     }
@@ -84,26 +84,31 @@ pub(super) fn replay_plan(
     Ok(plan)
 }
 
-/// Points `plan` to the system's files in the current checkout, or else to those of the original run in `folder`. With
-/// `needs_checkout`, fails if the checkout lacks them.
+/// Points the `plan` of the run in `folder` to the system's files, as [`replay_plan`] describes.
 fn locate_files(
     plan: &mut Plan,
     folder: &RunFolder,
     args: &RunArgs,
-    needs_checkout: bool,
+    checkout: Option<&Path>,
 ) -> Result<(), Failure> {
     let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
     if let Some(original) = deployment.present().and_then(|record| record.directory) {
-        let here = std::env::current_dir().unwrap_or_default();
-        match plan.in_checkout(&original, &here) {
+        let current = std::env::current_dir().unwrap_or_default();
+        let here = checkout.unwrap_or(&current);
+        match plan.in_checkout(&original, here) {
             // An exact repetition keeps the original paths, because other paths would change the run.
             Some(moved) if !args.exact.is_repetition() => *plan = moved,
-            None if needs_checkout => {
+            None if checkout.is_some() => {
                 let text = format!("{} lacks the files of `{}`", here.display(), plan.system);
                 let hint = format!("change to your checkout of {}", original.display());
                 return Err(Failure::usage(text).hint(hint));
             }
             _ => plan.base_directory = judging::original_directory(folder),
+        }
+
+        // Without a base, relative paths would count from the current directory.
+        if here != current {
+            plan.base_directory.get_or_insert_with(|| here.to_owned());
         }
     }
     Ok(())

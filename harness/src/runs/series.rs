@@ -7,7 +7,7 @@
 
 use super::single::{FinishedRun, announce, announce_settings, context, execute_adapting};
 use crate::args::RunArgs;
-use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering};
+use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering, failed_code};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
 use crate::nights::series::{SeriesCounts, SeriesJournal};
@@ -255,6 +255,7 @@ impl Series<'_> {
         let FinishedRun { result, folder, plan } =
             execute_adapting(args, &request, &plan, original, &self.screen, self.signals)?;
         self.add(run, &result.verdict, &plan, &folder);
+        failed_code::keep(&plan, &folder, &result.verdict);
         Ok(result)
     }
 

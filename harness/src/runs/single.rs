@@ -1,7 +1,7 @@
 //! Executes one run in this process or in an emulated machine, and shows its plan and its result.
 
 use crate::args::RunArgs;
-use crate::batch::{RunCommand, Steering};
+use crate::batch::{RunCommand, Steering, failed_code};
 use crate::engine::{self, RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
@@ -41,7 +41,9 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
         text.extend(further.map(|command| style.command("Find more", &command.to_string()) + "\n"));
         text
     };
-    Ok(terminal::print(&text, finished.exit))
+    let exit = terminal::print(&text, finished.exit);
+    failed_code::keep(plan, &folder, &finished.verdict);
+    Ok(exit)
 }
 
 /// Returns the command that looks for other failures, if a crash or a stall came after a fault.

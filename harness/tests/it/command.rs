@@ -165,6 +165,8 @@ impl Place {
             // Disable line wrapping, because tests search the output for whole sentences.
             .env("COLUMNS", "10000")
             .env("PATH", &*PATH)
+            // A run that fails copies its files into the cache.
+            .env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"))
             .env_remove("RUST_BACKTRACE");
         command
     }

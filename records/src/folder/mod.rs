@@ -542,6 +542,7 @@ pub fn about(path: &str) -> &'static str {
         "disks.json" => "where the simulated disks differed from real ones",
         "growth.json" => "the nodes whose memory or descriptors only grew",
         "rates.json" => "the rates that the run tried before its planned time",
+        "tested.json" => "a hash of the files that the run tested",
         "limits.jsonl" => "the limits of the harness that the run has met",
         "inventory.json" => "how many entries each judged file had at the verdict",
         "deployment.json" => "ports, processes and versions",

@@ -2,9 +2,10 @@
 //!
 //! Files keep their paths from the host, with every link on the way. Owners, times and most permissions are fixed, so
 //! the image depends only on names and contents. `needs` and `python` choose the files, and `cache` keeps the archives.
-//! `tested` hashes the same files for a night.
+//! `tested` hashes the same files for nights and retests, and `copy` keeps those of a run that failed.
 
 pub(super) mod cache;
+pub(super) mod copy;
 pub(super) mod needs;
 mod python;
 pub(super) mod tested;

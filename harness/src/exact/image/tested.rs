@@ -1,9 +1,11 @@
 //! Tells whether the files that some plans test have changed. They are the files that a machine would need.
 
+use super::Entry;
 use super::needs::Needs;
 use crate::exact::record::digest;
 use records::values::secrets::masked;
 use runner::plans::Plan;
+use runner::systems::OWN_PROGRAM;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -20,6 +22,22 @@ impl TestedFiles {
         Self { needs: Needs::new(directory), versions: BTreeSet::new() }
     }
 
+    /// Returns what a fix may change: the plan's own files, without the installations of Python, Java and PostgreSQL.
+    pub(crate) fn of_plan(plan: &Plan) -> Self {
+        let directory = plan.directory().unwrap_or_else(|| "/".into());
+        let mut files = Self { needs: Needs::new(directory), versions: BTreeSet::new() };
+        files.needs.skips_installations = true;
+        files.add(plan);
+
+        // The reference cluster is part of the harness, which is too large to read after each failure.
+        if plan.system().profile().nodes.program.as_deref() == Some(Path::new(OWN_PROGRAM))
+            && let Ok(about) = std::fs::metadata(OWN_PROGRAM)
+        {
+            files.versions.insert(format!("{} {:?}", about.len(), about.modified().ok()));
+        }
+        files
+    }
+
     pub(crate) fn add(&mut self, plan: &Plan) {
         self.versions.insert(format!("{:?} {:?}", plan.version, plan.containers));
         // A compose file is no system file, and `ldd` may be absent. What was found until then still counts.
@@ -27,29 +45,28 @@ impl TestedFiles {
         let _ = self.needs.search();
     }
 
-    /// Returns a hash of what a fix may change: the plan's own files, and the variables that its system file mentions.
-    pub(crate) fn version(plan: &Plan) -> String {
-        let mut files = Self::new();
-        files.needs.skips_installations = true;
-        files.add(plan);
-        let values = files.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
+    /// Returns a hash of the files, and of the variables that the system file mentions.
+    pub(crate) fn version(&mut self) -> String {
+        let values = self.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
         let variables = masked(&format!("{:?}", Vec::from_iter(values)));
-        files.hash_with(&variables)
+        self.hash_with(&variables)
     }
 
     /// Returns a hash of the content of the files, and of `text`.
-    pub(crate) fn hash_with(mut self, text: &str) -> String {
+    pub(crate) fn hash_with(&mut self, text: &str) -> String {
         for path in self.quoted_files() {
             let _ = self.needs.image.add(&path);
         }
-        let mut contents = self.versions;
-        for (path, entry) in self.needs.image.entries {
-            // The runs themselves make Python compile its modules.
-            if !path.iter().any(|part| part == "__pycache__") {
-                contents.insert(entry.summary);
-            }
-        }
+        let mut contents = self.versions.clone();
+        contents.extend(self.entries().map(|(_, entry)| entry.summary.clone()));
         digest(format!("{contents:?}{text}"))
+    }
+
+    /// Returns the files, folders and links. A folder comes before its content.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (&PathBuf, &Entry)> {
+        // The runs themselves make Python compile its modules.
+        let is_compiled = |path: &Path| path.iter().any(|part| part == "__pycache__");
+        self.needs.image.entries.iter().filter(move |(path, _)| !is_compiled(path))
     }
 
     /// Returns the files that a script in the working directory names in quotes, such as its settings.

@@ -159,10 +159,46 @@ fn the_cache_is_private_and_small_and_writes_an_image_once() {
 fn the_hash_of_the_tested_files_covers_a_script_and_its_settings_but_no_log() {
     let system = ("my.toml", "start = ['{here}/node.rb']");
     let project = Project::with(&[system, ("node.rb", "open('settings')"), ("settings", "")]);
-    let hash = || tested::TestedFiles { needs: project.needs(), versions: [].into() }.hash_with("");
+    let hash = || tested::TestedFiles { needs: project.needs(), versions: [].into() }.version();
     for (name, is_tested) in [("night.log", false), ("settings", true), ("node.rb", true)] {
         let before = hash();
         fs::write(project.root.join(name), name).unwrap();
         assert_eq!(hash() != before, is_tested, "{name}");
     }
+}
+
+#[test]
+fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
+    let project = Project::with(&[
+        (".git/HEAD", ""),
+        ("bin/node.sh", "#!/bin/sh\nold\n"),
+        ("ci/my.toml", "start = ['{here}/../node']"),
+        ("ci/notes", "no run reads this"),
+    ]);
+    symlink("bin/node.sh", project.root.join("node")).unwrap();
+    fs::set_permissions(project.root.join("node"), fs::Permissions::from_mode(0o755)).unwrap();
+    let files_in = |directory: &Path| {
+        let mut needs = Needs::new(directory.to_owned());
+        needs.add_system_file(&directory.join("my.toml")).unwrap();
+        tested::TestedFiles { needs, versions: [].into() }
+    };
+
+    let cache = tempfile::tempdir().unwrap();
+    let directory = project.root.join("ci");
+    let mut files = files_in(&directory);
+    let old = files.version();
+    let copy = copy::CodeCopy::in_folder(cache.path(), &old, &directory);
+    assert_eq!(copy.directory(), None, "nothing is copied yet");
+    copy.write(&files).unwrap();
+    fs::write(project.root.join("bin/node.sh"), "#!/bin/sh\nnew\n").unwrap();
+
+    let copied = copy.directory().unwrap();
+    assert_ne!(files_in(&directory).version(), old, "the checkout has the fix");
+    assert_eq!(
+        files_in(&copied).version(),
+        old,
+        "contents, links and permissions are the old ones"
+    );
+    assert!(copied.join("../.git").exists(), "a replay finds the top of the checkout");
+    assert!(!copied.join("notes").exists(), "other files are not copied");
 }

@@ -116,19 +116,25 @@ impl<'a> Evidence<'a> {
     }
 
     fn baseline(&self, folder: &RunFolder, setup: Played, example: Option<RunFolder>) -> Baseline {
-        let mut sought = self.sought.clone();
-        let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
-        if let Some(seen) = sought.failure.among(&found).cloned() {
-            let DistinctFailure { check, time, violation, faults_before, .. } = seen;
-            sought.failure =
-                DistinctFailure { check, time, violation, faults_before, ..sought.failure };
-            sought.example = example;
-        }
+        let sought = as_seen_in(self.sought.clone(), example);
         let before = self.trials.rate(&setup) + FailureRate::read(folder, &sought.failure);
+        let latest = self.trials.latest_rate(&setup);
         let counts =
-            RunCounts { before, latest: self.trials.latest_rate(&setup), ..RunCounts::default() };
+            RunCounts { before, latest, attempts: self.trials.attempts(), ..RunCounts::default() };
         Baseline { folder: folder.clone(), setup, sought, counts, work_limit: None }
     }
+}
+
+/// Returns the failure with the time and the proof that it has in the run `example`, if that has it.
+pub(super) fn as_seen_in(mut sought: SoughtFailure, example: Option<RunFolder>) -> SoughtFailure {
+    let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
+    if let Some(seen) = sought.failure.among(&found).cloned() {
+        let DistinctFailure { check, time, violation, faults_before, .. } = seen;
+        sought.failure =
+            DistinctFailure { check, time, violation, faults_before, ..sought.failure };
+        sought.example = example;
+    }
+    sought
 }
 
 pub(super) fn planned_time(run: &RunFolder) -> Duration {

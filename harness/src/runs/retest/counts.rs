@@ -14,8 +14,6 @@ const MIN_PASSES: usize = 6;
 pub(super) const ORIGINAL_RUNS: usize = 2;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
-/// How many failures give a rate that is worth having.
-pub(super) const FAILURES_FOR_RATE: usize = 4;
 /// By how many the runs that say nothing may outnumber the others.
 pub(super) const MAX_WASTED: usize = 3;
 
@@ -25,6 +23,10 @@ pub(super) struct RunCounts {
     pub(super) before: FailureRate,
     /// The rate on the latest of them.
     pub(super) latest: FailureRate,
+    /// The earlier replays on those versions, with the undecided ones.
+    pub(super) attempts: FailureRate,
+    /// Whether the runs are of the old code, and only measure its rate.
+    pub(super) is_of_old_code: bool,
     /// The value of `--count`.
     pub(super) count: Option<usize>,
     pub(super) failures: usize,
@@ -78,16 +80,40 @@ impl RunCounts {
         self.needed_passes().is_some_and(|passes| passes <= self.count.unwrap_or(MAX_RUNS))
     }
 
+    /// Returns whether a further replay of code with the failure, beside those that are `running`, would make a fix
+    /// cheaper to show.
+    pub(super) fn wants_measurement(&self, running: usize) -> bool {
+        // At best, a few replays all fail, and a fix then takes the fewest passes.
+        let least_cost = FailureRate::ENOUGH_FAILURES + MIN_PASSES;
+        let is_cheap = self.needed_passes().is_some_and(|passes| passes <= least_cost);
+        if is_cheap || self.undecided >= self.now().runs + MAX_WASTED {
+            return false;
+        }
+
+        let failures = self.attempts.failures + self.failures;
+        let ended = self.attempts.runs + self.now().runs + self.undecided;
+        // Until replays have passed, those in progress are expected to fail.
+        let chance = (failures + 1) as f64 / (ended + 1) as f64;
+        let expected_failures = failures as f64 + running as f64 * chance;
+        // If the failure is rarer than this allows, a fix takes too many passes anyway.
+        let most_runs = self.count.unwrap_or(MIN_PASSES * (failures + 1));
+        expected_failures < FailureRate::ENOUGH_FAILURES as f64 && ended + running < most_runs
+    }
+
     /// Returns whether to start a run beside those that are `running`.
     pub(super) fn wants_run(&self, running: usize) -> bool {
+        if self.is_of_old_code {
+            return self.wants_measurement(running);
+        }
+
         let runs = self.now().runs;
         if self.undecided >= runs + MAX_WASTED {
             return false;
         }
         if self.failures > 0 {
             // This version needs a rate of its own, because a partial fix may have lowered it.
-            let lacks_rate =
-                !self.now().is_known() || self.before.failures + self.failures < FAILURES_FOR_RATE;
+            let all_failures = self.before.failures + self.failures;
+            let lacks_rate = !self.now().is_known() || all_failures < FailureRate::ENOUGH_FAILURES;
             return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
         }
         runs + running < self.planned_passes()

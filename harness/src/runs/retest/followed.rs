@@ -4,13 +4,14 @@
 //! with the run that it replays, and the series as a whole with its replays as a whole:
 //!
 //! - *Before*, every run counts that had the failure or tested for it. A failure in 2 of 100 runs may be rare in
-//!   replays of those two as well, so the other 98 must lower its rate.
+//!   replays of those two as well, so the other 98 must lower its rate. Once enough replays of those two have failed,
+//!   only the replays count.
 //! - *Now*, the runs that had the failure are replayed in turn. Each must pass at least once, because two bugs can share
 //!   an id. A replay of another run counts too, but never more often than each of those. The other run may be unable
 //!   to fail, and its passes would then be free.
 
-use super::baseline::{planned_time, time_to_outlast};
-use super::counts::{FAILURES_FOR_RATE, MAX_WASTED, RunCounts};
+use super::baseline::{as_seen_in, planned_time, time_to_outlast};
+use super::counts::{MAX_WASTED, RunCounts};
 use super::original::Original;
 use super::result::Doubt;
 use super::{Replay, RetestResult, RetestSettings, states};
@@ -43,7 +44,7 @@ pub(super) struct FollowedFailure {
     relevant_runs: Vec<RelevantRun>,
     /// Whether the failure has shown on the files that are tested.
     has_same_files: bool,
-    /// How long a replay must work to come beyond the failure in all runs that had it.
+    /// How long a replay must work to come beyond the failure in all runs and replays that had it.
     pub(super) time_to_outlast: Option<Duration>,
 }
 
@@ -53,6 +54,7 @@ struct RelevantRun {
     run: usize,
     has_failure: bool,
     sought: SoughtFailure,
+    failures: usize,
     passes: usize,
     undecided: usize,
 }
@@ -71,7 +73,7 @@ impl ReplayedRun {
     pub(super) fn new(past: PastRun, settings: &RetestSettings) -> Self {
         let can_replay = settings.can_replay(&past);
         Self {
-            log: settings.log_of(&past.system).clone(),
+            log: settings.log_of(&past.folder).clone(),
             original: can_replay.then(|| Original::read(&past.folder)),
             planned_time: if can_replay { planned_time(&past.folder) } else { Duration::ZERO },
             past,
@@ -113,18 +115,21 @@ impl FollowedFailure {
         let own = relevant_runs.iter().filter(|relevant| relevant.has_failure);
         let folders = Vec::from_iter(own.clone().map(|relevant| &runs[relevant.run].folder));
         let trials = KeptTrials::read_all(&folders, failure);
-        let has_same_files = trials.has_failed_on(settings.log_of(system));
+        let has_same_files = folders.iter().any(|run| trials.has_failed_on(settings.log_of(run)));
         sought.known_ids.extend(trials.other_ids());
         let retests = trials.of_retests();
+        let of_replays = retests.rate(&Played::default());
         let counts = RunCounts {
-            before: before + retests.rate(&Played::default()),
+            before: if of_replays.stands_alone() { of_replays } else { before + of_replays },
             latest: retests.latest_failing_rate(&Played::default()),
+            attempts: retests.attempts(),
+            is_of_old_code: settings.is_of_old_code,
             count: settings.count,
             states: states::counts_of(&settings.states, failure),
             ..RunCounts::default()
         };
 
-        let times = own.map(|relevant| time_to_outlast(&relevant.sought));
+        let times = own.map(|relevant| relevant.time_to_outlast(&runs[relevant.run].folder));
         let time_to_outlast =
             times.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max());
         let mut result = RetestResult::new(sought, counts);
@@ -191,6 +196,7 @@ impl FollowedFailure {
             result.shortfall = Some(shortfall);
             outcome = TrialOutcome::Untested;
         }
+        relevant.failures += usize::from(outcome == TrialOutcome::Failed);
         relevant.passes += usize::from(outcome == TrialOutcome::Passed);
         relevant.undecided += usize::from(outcome == TrialOutcome::Untested && !is_limited);
 
@@ -218,6 +224,19 @@ impl FollowedFailure {
         }
     }
 
+    /// Returns whether a further replay of code with the failure would make a fix cheaper to show. Only the runs that had
+    /// the failure give its rate.
+    pub(super) fn wants_measurement(&self, runs: &[ReplayedRun]) -> bool {
+        let sum = |count: &dyn Fn(&RelevantRun) -> usize| self.own().map(count).sum();
+        let counts = RunCounts {
+            failures: sum(&|relevant| relevant.failures),
+            passes: sum(&|relevant| relevant.passes),
+            undecided: sum(&|relevant| relevant.undecided),
+            ..self.result.counts
+        };
+        counts.wants_measurement(sum(&|relevant| runs[relevant.run].running))
+    }
+
     /// Returns whether it is the turn of the run at `position` to test for this failure.
     pub(super) fn wants(&self, position: usize, runs: &[ReplayedRun]) -> bool {
         let Some(relevant) = self.own().find(|relevant| relevant.run == position) else {
@@ -228,17 +247,11 @@ impl FollowedFailure {
         }
 
         let counts = &self.result.counts;
-        if counts.failures > 0 {
-            // The answer is known. But on the code without the fix, the user is measuring the rate.
-            let running = self.own().map(|relevant| runs[relevant.run].running).sum::<usize>();
-            let passes = self.own().map(|relevant| relevant.passes).sum::<usize>();
-            let has_turn =
-                self.own().all(|other| runs[position].started <= runs[other.run].started);
-            let lacks_rate = counts.before.failures + counts.failures + running < FAILURES_FOR_RATE;
-            return self.has_same_files
-                && has_turn
-                && lacks_rate
-                && passes < counts.planned_passes();
+        if counts.failures > 0 || counts.is_of_old_code {
+            // The answer is known. But code without the fix can give the rate.
+            let mut others = self.own().filter(|other| !other.is_given_up(runs));
+            let has_turn = others.all(|other| runs[position].started <= runs[other.run].started);
+            return self.has_same_files && has_turn && self.wants_measurement(runs);
         }
 
         // Every run must pass once. Further passes come from the run that has the fewest.
@@ -283,9 +296,21 @@ impl RelevantRun {
             run: position,
             has_failure,
             sought,
+            failures: 0,
             passes: 0,
             undecided: 0,
         })
+    }
+
+    /// Returns how long a replay of the run in `folder` must work. The rate counts the failures of earlier replays
+    /// however late they showed, so it must come beyond those too.
+    fn time_to_outlast(&self, folder: &RunFolder) -> Option<Duration> {
+        let own = time_to_outlast(&self.sought)?;
+        let replays = KeptTrials::read(folder, &self.sought.failure, Vec::new()).of_retests();
+        match replays.slowest(&Played::default()) {
+            None => Some(own),
+            slowest => Some(own.max(time_to_outlast(&as_seen_in(self.sought.clone(), slowest))?)),
+        }
     }
 
     fn expected_passes(&self, runs: &[ReplayedRun]) -> usize {

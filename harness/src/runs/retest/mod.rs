@@ -6,7 +6,8 @@
 //! Both ask `original` whether a replay did what its original did, and `counts`
 //! whether the passes suffice. `result` holds the answer for one failure.
 //!
-//! `execution` plays the replays in child processes, after `states` has tried the crash states that failed. `summary`
+//! `execution` has the commands. `states` first tries the crash states that failed, and `old_code` measures how often the
+//! code without the fix fails. `player` plays the replays in child processes, and `summary`
 //! prints the answers. The new runs go into the folders of their originals, so `results/latest` stays put during a
 //! bisection.
 //!
@@ -17,7 +18,9 @@ mod baseline;
 mod counts;
 mod execution;
 mod followed;
+mod old_code;
 mod original;
+mod player;
 mod replays;
 mod result;
 mod run;
@@ -28,7 +31,8 @@ mod summary;
 mod tests;
 
 pub(crate) use crate::nights::series::PastRun;
-pub(crate) use execution::{PlaySettings, measure_rate, retest_run, retest_series};
+pub(crate) use execution::{measure_rate, retest_run, retest_series};
+pub(crate) use player::PlaySettings;
 pub(crate) use result::RetestResult;
 #[cfg(test)]
 pub(crate) use {result::Status, run::RunRetest, series::SeriesRetest};
@@ -39,6 +43,7 @@ use records::RunFolder;
 use records::values::exit::Exit;
 use states::StateEvidence;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// A run to play.
@@ -73,11 +78,14 @@ pub(crate) trait Retest {
 }
 
 /// What a retest knows before its first replay.
+#[derive(Clone)]
 pub(crate) struct RetestSettings {
     /// Keeps the trials under the version of the files that are tested.
     log: TrialLog,
-    /// The logs of the further systems of a night, by the name of the system.
-    logs_of_systems: BTreeMap<String, TrialLog>,
+    /// The log for each failed run of a series or a night, whose runs may test different files.
+    logs_of_runs: BTreeMap<PathBuf, TrialLog>,
+    /// Whether the replays are of a copy of the old code, and only measure its rates.
+    is_of_old_code: bool,
     /// The value of `--count`.
     count: Option<usize>,
     states: Vec<StateEvidence>,
@@ -91,11 +99,18 @@ impl RetestSettings {
         let log = TrialLog::of_version(version);
         Self {
             log,
-            logs_of_systems: BTreeMap::new(),
+            logs_of_runs: BTreeMap::new(),
+            is_of_old_code: false,
             count: None,
             states: Vec::new(),
             refused: Vec::new(),
         }
+    }
+
+    /// Returns the settings for a copy of the old code, which has this `version`.
+    pub(crate) fn for_old_code(&self, version: &str) -> Self {
+        let log = TrialLog::of_copy(version);
+        Self { log, logs_of_runs: BTreeMap::new(), is_of_old_code: true, ..self.clone() }
     }
 
     fn can_replay(&self, run: &PastRun) -> bool {
@@ -103,7 +118,7 @@ impl RetestSettings {
         run.has_failed() && RunFolder::is_run(run.folder.root()) && !is_refused
     }
 
-    fn log_of(&self, system: &str) -> &TrialLog {
-        self.logs_of_systems.get(system).unwrap_or(&self.log)
+    fn log_of(&self, run: &RunFolder) -> &TrialLog {
+        self.logs_of_runs.get(run.root()).unwrap_or(&self.log)
     }
 }

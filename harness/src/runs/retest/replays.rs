@@ -42,8 +42,9 @@ impl Replays {
             // The followed failure comes first and has the baseline. The others are compared with the whole run.
             let own = if answers.is_empty() { &baseline } else { &evidence.whole() };
             let states = states::counts_of(&settings.states, failure);
-            let mut answer =
-                RetestResult::new(own.sought.clone(), RunCounts { count, states, ..own.counts });
+            let is_of_old_code = settings.is_of_old_code;
+            let counts = RunCounts { count, states, is_of_old_code, ..own.counts };
+            let mut answer = RetestResult::new(own.sought.clone(), counts);
             answer.doubt = evidence.trials.has_failed_on(&settings.log).then_some(Doubt::SameFiles);
             answers.push(answer);
         }

@@ -42,7 +42,8 @@ impl RunRetest {
         settings: &RetestSettings,
     ) -> Self {
         let baseline = Evidence::read(folder, all, wanted).whole();
-        Self { deciding: Replays::new(folder, all, baseline, None, settings), confirming: None }
+        let deciding = Replays::new(folder, all, baseline, settings.count, settings);
+        Self { deciding, confirming: None }
     }
 
     fn all_replays(&self) -> impl Iterator<Item = &Replays> {

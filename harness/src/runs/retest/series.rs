@@ -70,7 +70,10 @@ impl SeriesRetest {
         }
 
         let length: Duration = runs.iter().map(PastRun::length).sum();
-        let budget = settings.count.is_none().then(|| LEAST_BUDGET.max(length * BUDGET_FACTOR));
+        let whole_budget = LEAST_BUDGET.max(length * BUDGET_FACTOR);
+        // The old code must leave time for the new.
+        let budget = if settings.is_of_old_code { whole_budget / 2 } else { whole_budget };
+        let budget = settings.count.is_none().then_some(budget);
         let runs = runs.into_iter().map(|past| ReplayedRun::new(past, settings)).collect();
         Self {
             runs,
@@ -85,6 +88,12 @@ impl SeriesRetest {
 
     pub(super) fn budget(&self) -> Option<Duration> {
         self.budget
+    }
+
+    /// Returns the ids of the failures for which replays of the old code would make a fix cheaper to show.
+    pub(super) fn unmeasured(&self) -> Vec<String> {
+        let failures = self.followed.iter().filter(|failure| failure.wants_measurement(&self.runs));
+        failures.map(|failure| failure.result().sought.failure.id()).collect()
     }
 
     /// Returns how many replays have ended, and of how many runs.

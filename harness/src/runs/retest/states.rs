@@ -4,7 +4,7 @@
 //! such files from being written. So a state never makes the answer NOT FIXED: only a replay does.
 
 use super::counts::{RunCounts, StateCounts};
-use super::execution::Player;
+use super::player::Player;
 use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
 use crate::engine::crash_states::{KeptState, KeptStateTrials};
 use reader::output::terminal::{announce, status::count};
@@ -20,6 +20,7 @@ use std::sync::Arc;
 const MOST_STATES: usize = 4;
 
 /// What the kept states say about a failure.
+#[derive(Clone)]
 pub(super) struct StateEvidence {
     pub(super) failure: DistinctFailure,
     pub(super) counts: StateCounts,

@@ -2,8 +2,9 @@
 
 use super::Status::{AlsoFound, Fixed, NotFixed, Unknown};
 use super::counts::StateCounts;
+use super::result::Doubt;
 use super::*;
-use crate::batch::{FailureRate, SeriesTrials};
+use crate::batch::{FailureRate, SeriesTrials, failed_code};
 use faults::Random;
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use reader::verdicts::{Check, OutcomeCounts, Verdict};
@@ -65,6 +66,7 @@ impl Series {
                 std::fs::create_dir(folder.root()).unwrap();
                 PLAN.write_to(&folder).unwrap();
                 records::write_json(&folder.verdict(), &document).unwrap();
+                failed_code::keep_version(&folder, "old");
             }
             trials.add(&PLAN, Vec::new(), &folder, &document);
             series.runs.push(PastRun::of(&folder, &document));
@@ -75,14 +77,31 @@ impl Series {
     fn retest(&self, version: &str) -> SeriesRetest {
         SeriesRetest::new(self.runs.clone(), None, &RetestSettings::of_version(version))
     }
+
+    fn measurement(&self) -> SeriesRetest {
+        SeriesRetest::new(self.runs.clone(), None, &old_code())
+    }
+}
+
+fn old_code() -> RetestSettings {
+    RetestSettings::of_version("new").for_old_code("old")
 }
 
 /// Plays a retest in no time. `words` gets the number of the original and that of the replay. Returns how many it played.
-fn play(retest: &mut dyn Retest, mut words: impl FnMut(usize, usize) -> &'static str) -> usize {
+fn play(retest: &mut dyn Retest, words: impl FnMut(usize, usize) -> &'static str) -> usize {
+    play_from(0, retest, words)
+}
+
+/// Like [`play`]. The names of the replays' folders count from `first`.
+fn play_from(
+    first: usize,
+    retest: &mut dyn Retest,
+    mut words: impl FnMut(usize, usize) -> &'static str,
+) -> usize {
     let mut played = 0;
     while let Some(replay) = retest.next(Duration::ZERO) {
         let original = replay.original.name().parse().unwrap();
-        let run = RunFolder::at(&replay.retested.retests().join(format!("{played:04}")));
+        let run = RunFolder::at(&replay.retested.retests().join(format!("{:04}", first + played)));
         retest.add(&replay, &run, &document(words(original, played)));
         played += 1;
     }
@@ -202,12 +221,80 @@ fn a_partial_fix_raises_the_bar_for_the_next_retest_of_a_series() {
 #[test]
 fn a_retest_before_the_fix_measures_the_rate_of_a_single_failure() {
     let series = Series::of("a, , , ");
-    assert_eq!(play(&mut series.retest("old"), |_, _| "a"), 3, "four failures give a rate");
+    assert_eq!(play(&mut series.retest("old"), |_, _| "a"), 4, "four failures give a rate");
 
     let mut retest = series.retest("new");
     play(&mut retest, |_, _| "");
     let before = retest.results()[0].counts.before;
-    assert_eq!((before, retest.exit()), (FailureRate { failures: 4, runs: 7 }, Exit::Valid));
+    assert_eq!((before, retest.exit()), (FailureRate { failures: 4, runs: 4 }, Exit::Valid));
+}
+
+#[test]
+fn the_old_code_is_played_until_its_rate_is_known_or_useless() {
+    type Code = fn(usize, usize) -> &'static str;
+    let rows: [(&str, Code, usize, Status, &str); 6] = [
+        ("a, , , ", |_, _| "a", 4, Fixed, "four failed replays replace the other seeds"),
+        ("a, , , ", |_, replay| ["a", ""][replay % 2], 7, Fixed, "4 of 7 take more passes"),
+        ("a, , , ", |_, _| "", 6, Unknown, "the replays cannot show the failure on any code"),
+        ("a, , , ", |_, _| "missing~file", 3, Unknown, "the copy does not start"),
+        ("a, a, a, a", |_, _| "a", 0, Fixed, "the series has given the rate"),
+        ("a b, , , ", |_, _| "a b", 4, Fixed, "one replay counts for both failures"),
+    ];
+    for (runs, code, replays, expected, why) in rows {
+        let series = Series::of(runs);
+        assert_eq!(play(&mut series.measurement(), code), replays, "{why}");
+
+        let mut retest = series.retest("new");
+        play(&mut retest, |_, _| "");
+        assert!(statuses(&retest).iter().all(|status| *status == expected), "{why}");
+    }
+}
+
+#[test]
+fn the_old_code_is_measured_once() {
+    for words in ["a", ""] {
+        let series = Series::of("a, , , ");
+        play(&mut series.measurement(), |_, _| words);
+        assert_eq!(play(&mut series.measurement(), |_, _| words), 0, "with `{words}`");
+    }
+}
+
+#[test]
+fn a_crash_of_an_incomplete_copy_does_not_excuse_that_crash_in_the_new_code() {
+    let series = Series::of("a, , , ");
+    play(&mut series.measurement(), |_, replay| if replay == 0 { "b" } else { "a" });
+
+    let mut retest = series.retest("new");
+    play(&mut retest, |_, replay| if replay == 0 { "b" } else { "" });
+    assert_eq!(statuses(&retest), [Unknown, AlsoFound]);
+}
+
+#[test]
+fn the_old_code_does_not_hide_the_rate_of_a_partial_fix() {
+    let series = Series::of("a, , , ");
+    play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
+    // These replays are the last in the file, but their version is the older one.
+    let mut measurement = series.measurement();
+    play_from(100, &mut measurement, |_, _| "a");
+
+    let latest = series.retest("new").results()[0].counts.latest;
+    assert_eq!(latest, FailureRate { failures: 1, runs: 6 });
+}
+
+#[test]
+fn a_run_without_a_series_knows_its_old_code() {
+    let series = Series::of("a");
+    let failed = &series.runs[0].folder;
+    std::fs::remove_file(failed.root().join("trials.jsonl")).unwrap();
+    let all = [crash("a")];
+    let retest_of =
+        |version| RunRetest::new(failed, &all, &all[0], &RetestSettings::of_version(version));
+    assert_eq!(retest_of("old").results()[0].doubt, Some(Doubt::SameFiles), "no trial says so");
+
+    let mut measurement = RunRetest::of_own_plan(failed, &all, &all[0], &old_code());
+    assert_eq!(play(&mut measurement, |_, _| "a"), 4);
+    let mut retest = retest_of("new");
+    assert_eq!((play(&mut retest, |_, _| ""), retest.exit()), (6, Exit::Valid));
 }
 
 #[test]
@@ -240,19 +327,24 @@ fn crash_states_that_start_replace_a_rate_but_not_the_replays() {
 fn luck_rarely_fixes_a_failure_of_a_series() {
     const SERIES: u64 = 300;
 
-    let mut fixed = 0;
-    for seed in 0..SERIES {
-        // Only some seeds can show the bug, and those only sometimes.
-        let mut random = Random::new(seed, 0);
-        let chances = Vec::from_iter((0..16).map(|_| [0, 5, 10, 25][random.draw() as usize % 4]));
-        let mut words = |run: usize| if random.chance(chances[run]) { "a" } else { "" };
-        let series = Series::of(&Vec::from_iter((0..16).map(&mut words)).join(","));
+    for (has_copy, percentages) in [(false, [0, 5, 10, 25]), (true, [0, 10, 30, 60])] {
+        let mut fixed = 0;
+        for seed in 0..SERIES {
+            // Only some seeds can show the bug, and those only sometimes.
+            let mut random = Random::new(seed, 0);
+            let chances = Vec::from_iter((0..16).map(|_| percentages[random.draw() as usize % 4]));
+            let mut words = |run: usize| if random.chance(chances[run]) { "a" } else { "" };
+            let series = Series::of(&Vec::from_iter((0..16).map(&mut words)).join(","));
+            if has_copy {
+                play(&mut series.measurement(), |run, _| words(run));
+            }
 
-        let mut retest = series.retest("new");
-        play(&mut retest, |run, _| words(run));
-        fixed += u64::from(statuses(&retest) == [Fixed]);
+            let mut retest = series.retest("new");
+            play(&mut retest, |run, _| words(run));
+            fixed += u64::from(statuses(&retest) == [Fixed]);
+        }
+        assert!(fixed * 100 <= SERIES, "{fixed} of {SERIES}; with a copy: {has_copy}");
     }
-    assert!(fixed * 100 <= SERIES, "{fixed} of {SERIES}");
 }
 
 #[test]

@@ -111,6 +111,8 @@ struct Combination {
     edit: Edit,
     /// Whether the store is so slow that each run lowers its rate.
     is_slow: bool,
+    /// Whether a retest can play a copy of the old code.
+    has_copy: bool,
 }
 
 /// What became of a combination.
@@ -129,7 +131,7 @@ enum Outcome {
 impl Combination {
     fn new(command: Command, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
         let needs_load = [Some(first), second].contains(&Some(Bug::DropsWritesUnderLoad));
-        Self { command, first, second, edit, is_slow: needs_load }
+        Self { command, first, second, edit, is_slow: needs_load, has_copy: false }
     }
 
     fn draw(random: &mut Random) -> Self {
@@ -143,7 +145,8 @@ impl Combination {
         let second = random.chance(70).then(|| pick(&others, random));
         let command = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
         let combination = Self::new(command, first, second, pick(&Edit::ALL, random));
-        Self { is_slow: combination.is_slow || random.chance(25), ..combination }
+        let is_slow = combination.is_slow || random.chance(25);
+        Self { is_slow, has_copy: random.chance(50), ..combination }
     }
 
     fn play(&self, laboratory: &mut Laboratory) -> Outcome {

@@ -5,24 +5,30 @@ use super::store::Code;
 use super::{Combination, Command, Outcome};
 use crate::batch::SeriesTrials;
 use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
+use faults::disk::Confined;
 use reader::verdicts::failures::{DistinctFailure, failures};
+use records::RunFolder;
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
+/// The replays of the old code have other timings than those of the edited code, which may be the same.
+const FIRST_OLD_REPLAY: u64 = 1_000;
 
 pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
     let series = series(&combination.code(), laboratory);
-    let Some(mut retest) = retest(combination, &series) else { return Outcome::NotFound };
-
-    let code = combination.edited_code();
-    let mut elapsed = Duration::ZERO;
-    for number in 0.. {
-        let Some(replay) = retest.next(elapsed) else { break };
-        let run = &laboratory.replay(&code, &replay, number).run;
-        retest.add(&replay, &run.folder, run.verdict());
-        elapsed += run.took;
+    let settings = RetestSettings::of_version("edited");
+    if combination.has_copy
+        && let Some(mut measurement) = retest(combination, &series, &settings.for_old_code("old"))
+    {
+        play(measurement.as_mut(), &combination.code(), FIRST_OLD_REPLAY, laboratory);
     }
+    let Some(mut retest) = retest(combination, &series, &settings) else {
+        return Outcome::NotFound;
+    };
+    play(retest.as_mut(), &combination.edited_code(), 0, laboratory);
 
     let mut results = retest.results();
     results.retain(|result| result.status() == Status::Fixed);
@@ -33,6 +39,28 @@ pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Out
     } else {
         Outcome::RightlyFixed
     }
+}
+
+/// Plays the replays of a retest on `code`. Their numbers count from `first`.
+fn play(retest: &mut dyn Retest, code: &Code, first: u64, laboratory: &mut Laboratory) {
+    let mut elapsed = Duration::ZERO;
+    for number in first.. {
+        let Some(replay) = retest.next(elapsed) else { break };
+        let run = &laboratory.replay(code, &replay, number).run;
+        // Only a run in the folder of retests counts as a replay.
+        let folder = linked(&run.folder, &replay.original.retests(), number);
+        retest.add(&replay, &folder, run.verdict());
+        elapsed += run.took;
+    }
+}
+
+/// Returns a link to `run` in the folder `retests`, which replaces that of an earlier combination.
+fn linked(run: &RunFolder, retests: &Path, number: u64) -> RunFolder {
+    let link = retests.join(format!("{number:04}"));
+    std::fs::create_dir_all(retests).unwrap();
+    Confined::entry(&link).remove().unwrap();
+    symlink(run.root(), &link).unwrap();
+    RunFolder::at(&link)
 }
 
 /// Plays a series, which notes the rate of each failure in the folders of its runs.
@@ -48,7 +76,11 @@ fn series(code: &Code, laboratory: &mut Laboratory) -> [Rc<Experiment>; SEEDS.le
 }
 
 /// Returns `None` if no run of the series has a failure of the first bug.
-fn retest(combination: &Combination, series: &[Rc<Experiment>]) -> Option<Box<dyn Retest>> {
+fn retest(
+    combination: &Combination,
+    series: &[Rc<Experiment>],
+    settings: &RetestSettings,
+) -> Option<Box<dyn Retest>> {
     let runs = series.iter().map(|experiment| &experiment.run);
     let (run, all, wanted) = runs.clone().find_map(|run| {
         let all = failures(run.verdict());
@@ -56,12 +88,11 @@ fn retest(combination: &Combination, series: &[Rc<Experiment>]) -> Option<Box<dy
         Some((run, all, wanted))
     })?;
 
-    let settings = RetestSettings::of_version("edited");
     if combination.command == Command::RetestOfRun {
-        return Some(Box::new(RunRetest::new(&run.folder, &all, &wanted, &settings)));
+        return Some(Box::new(RunRetest::new(&run.folder, &all, &wanted, settings)));
     }
     let past = runs.map(|run| PastRun::of(&run.folder, run.verdict()));
-    Some(Box::new(SeriesRetest::new(past.collect(), None, &settings)))
+    Some(Box::new(SeriesRetest::new(past.collect(), None, settings)))
 }
 
 /// Returns whether the edit has left every bug that may have caused a `failure` of the series.

@@ -1,0 +1,84 @@
+//! `tested.json` in the folder of a failed run: the version of the files that it tested.
+//!
+//! With it, `retest` notices that nothing has changed, and finds the copy of the old code in the cache.
+
+use crate::exact::{CodeCopy, TestedFiles};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::failures::failures;
+use records::record::read_json;
+use records::{RunFolder, write_json};
+use runner::plans::Plan;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+const FORMAT: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+struct TestedRecord {
+    tested: u32,
+    /// A hash of the files, as in `trials.jsonl`.
+    version: String,
+    /// The directory in which the run was started.
+    directory: PathBuf,
+}
+
+fn path(run: &RunFolder) -> PathBuf {
+    run.root().join("tested.json")
+}
+
+fn read(run: &RunFolder) -> Option<TestedRecord> {
+    read_json(&path(run), "tested", FORMAT).present()
+}
+
+/// Notes the version that a run has tested and copies its files, if it has failed.
+///
+/// Errors are only logged. Without the record or the copy, `retest` tells the user to measure the old code.
+pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument) {
+    if failures(document).is_empty() || is_trial(run) {
+        return;
+    }
+    let Some(directory) = plan.directory() else { return };
+    let mut files = TestedFiles::of_plan(plan);
+    let record = TestedRecord { tested: FORMAT, version: files.version(), directory };
+    if let Err(error) = write_json(&path(run), &record) {
+        return tracing::debug!("{error}");
+    }
+
+    // Containers and the emulator need more than the files of a checkout.
+    let can_be_copied = plan.containers.is_none() && !plan.subject.is_emulated;
+    if can_be_copied
+        && let Some(copy) = CodeCopy::of(&record.version, &record.directory)
+        && let Err(error) = copy.write(&files)
+    {
+        tracing::debug!("cannot copy the tested files: {error}");
+    }
+}
+
+/// Returns whether `shrink` or `retest` has started the run. They keep its version in `trials.jsonl`.
+fn is_trial(run: &RunFolder) -> bool {
+    run.root().ancestors().map(RunFolder::at).any(|outer| {
+        let has_run = [outer.shrink_trials(), outer.retests()]
+            .iter()
+            .any(|trials| run.root().starts_with(trials));
+        has_run && RunFolder::is_run(outer.root())
+    })
+}
+
+/// Returns the version that a failed run has tested. Runs of release 0.8.0 or earlier have none.
+pub(crate) fn version(run: &RunFolder) -> Option<String> {
+    Some(read(run)?.version)
+}
+
+/// Returns the directory in which a replay of `run` finds the old code, if the cache has a copy.
+pub(crate) fn copied_directory(run: &RunFolder) -> Option<PathBuf> {
+    let record = read(run)?;
+    CodeCopy::of(&record.version, &record.directory)?.directory()
+}
+
+/// Notes the version of a made-up run, which has no files.
+#[cfg(test)]
+pub(crate) fn keep_version(run: &RunFolder, version: &str) {
+    let record =
+        TestedRecord { tested: FORMAT, version: version.to_owned(), directory: PathBuf::new() };
+    write_json(&path(run), &record).unwrap();
+}
