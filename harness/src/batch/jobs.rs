@@ -7,8 +7,6 @@ use runner::plans::Plan;
 use runner::recording::stall::{Stalls, WaitMeter};
 use std::time::Instant;
 
-/// The most runs for each processor. A light run mostly waits for its timers.
-const RUNS_PER_PROCESSOR: usize = 2;
 /// The most runs on any machine. Neither `shrink` nor `retest` has a use for more.
 const MOST_RUNS: usize = 10;
 
@@ -28,15 +26,16 @@ impl Jobs {
         Self::Measured { throttle, meter: WaitMeter::start(), sampled: Instant::now() }
     }
 
-    /// `flag` is the `--jobs` of `shrink` or `retest`, in which 0 asks for the idle processors.
-    pub(crate) fn for_repeats(flag: u16, plan: &Plan) -> Self {
+    /// `flag` is the `--jobs` of `shrink` or `retest`, in which 0 asks for the idle processors. A light run mostly
+    /// waits for its timers, so a processor can have several.
+    pub(crate) fn for_repeats(flag: u16, runs_per_processor: usize, plan: &Plan) -> Self {
         // The load of containers and hosts is not measured, and runs in one network could reach each other's nodes.
         let is_contained =
             plan.hosts.is_empty() && plan.containers.is_none() && plan.shared_network.is_none();
         if flag > 0 || !is_contained {
             return Self::Fixed(flag.max(1).into());
         }
-        Self::at_most(MOST_RUNS.min(judging::threads() * RUNS_PER_PROCESSOR))
+        Self::at_most(MOST_RUNS.min(judging::threads() * runs_per_processor))
     }
 
     pub(crate) fn limit(&self) -> usize {

@@ -42,6 +42,8 @@ use runner::plans::Plan;
 
 /// How many of the likeliest schedules are first tried in a coarse form.
 const LIKELIEST_STARTS: usize = 4;
+/// The most runs for each processor. The search discards many of the runs that it starts ahead.
+const RUNS_PER_PROCESSOR: usize = 2;
 
 /// Shrinks a failure of the run in `folder`, and writes the result there. `typed` is the value of `--failure`.
 pub(crate) fn shrink(
@@ -63,7 +65,7 @@ pub(crate) fn shrink(
         return crash_state::measure(folder, wanted, args);
     }
 
-    let jobs = Jobs::for_repeats(args.jobs, plan);
+    let jobs = Jobs::for_repeats(args.jobs, RUNS_PER_PROCESSOR, plan);
     let mut trials =
         RealTrials::new(folder, wanted, run.allowed_time(), jobs, TrialLog::new(plan), args)?;
     let search = || search::shrink(&starts(&run), &mut trials);

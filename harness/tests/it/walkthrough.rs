@@ -96,7 +96,8 @@ fn the_bug_is_found_and_shrunk() {
     ];
     failing.assert_shows(&left, &parts);
 
-    if std::env::var("NIGHT").is_ok_and(|night| night == "1") {
+    let is_night = std::env::var("NIGHT").is_ok_and(|night| night == "1");
+    if is_night {
         let left = place.harness(shrink.words);
         assert_eq!(left.code, 0, "{left:?}");
         shrink.assert_shows(&left, &["Shrunk Failed in", "Repeat harness run"]);
@@ -108,9 +109,14 @@ fn the_bug_is_found_and_shrunk() {
     }
 
     place.file("store.py", "import absent");
-    let left = place.harness("retest results/latest");
+    let left = place.harness("retest results/latest --count 1");
     assert_eq!(left.code, 125, "a store that does not start is neither good nor bad: {left:?}");
     assert!(left.stderr.contains("client.py, python3, store.py, store.toml"), "{left:?}");
+    if !is_night {
+        // The run has no rate yet, so its old code is replayed, which the current code cannot stand in for.
+        let mut old_runs = left.stderr.lines().filter(|line| line.contains("Old run"));
+        assert!(old_runs.any(|line| line.contains(" failed: ")), "{left:?}");
+    }
 }
 
 #[test]

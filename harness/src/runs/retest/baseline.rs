@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
 const MARGIN_FACTOR: f64 = 1.5;
-const MARGIN: Duration = Duration::from_secs(3);
+pub(super) const MARGIN: Duration = Duration::from_secs(3);
 /// A crash state fails only some time after it was taken, when servers have started on it and on its controls.
 const CRASH_STATE_MARGIN: Duration = Duration::from_secs(8);
 
@@ -58,7 +58,7 @@ impl<'a> Evidence<'a> {
         // For a crash state, `shrink` only replays the run.
         let was_shrunk = has_schedules || failure.is_of_crash_state() && replay_count > 0;
         let mut command = match was_shrunk {
-            true => format!("harness retest --count {}", LEAST_COUNT + 3 * replay_count),
+            true => format!("harness retest --count {}", count_after(replay_count)),
             false => "harness shrink".to_owned(),
         };
         if !is_alone {
@@ -116,7 +116,14 @@ impl<'a> Evidence<'a> {
     }
 
     fn baseline(&self, folder: &RunFolder, setup: Played, example: Option<RunFolder>) -> Baseline {
-        let sought = as_seen_in(self.sought.clone(), example);
+        let mut sought = self.sought.clone();
+        let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
+        if let Some(seen) = sought.failure.among(&found).cloned() {
+            let DistinctFailure { check, time, violation, faults_before, .. } = seen;
+            sought.failure =
+                DistinctFailure { check, time, violation, faults_before, ..sought.failure };
+            sought.example = example;
+        }
         let before = self.trials.rate(&setup) + FailureRate::read(folder, &sought.failure);
         let latest = self.trials.latest_rate(&setup);
         let counts =
@@ -125,16 +132,9 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// Returns the failure with the time and the proof that it has in the run `example`, if that has it.
-pub(super) fn as_seen_in(mut sought: SoughtFailure, example: Option<RunFolder>) -> SoughtFailure {
-    let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
-    if let Some(seen) = sought.failure.among(&found).cloned() {
-        let DistinctFailure { check, time, violation, faults_before, .. } = seen;
-        sought.failure =
-            DistinctFailure { check, time, violation, faults_before, ..sought.failure };
-        sought.example = example;
-    }
-    sought
+/// Returns the `--count` that is advised for measuring a failure, if so many `replays` have not given its rate.
+pub(super) fn count_after(replays: usize) -> usize {
+    LEAST_COUNT + 3 * replays
 }
 
 pub(super) fn planned_time(run: &RunFolder) -> Duration {

@@ -92,8 +92,8 @@ impl RunCounts {
 
         let failures = self.attempts.failures + self.failures;
         let ended = self.attempts.runs + self.now().runs + self.undecided;
-        // Until replays have passed, those in progress are expected to fail.
-        let chance = (failures + 1) as f64 / (ended + 1) as f64;
+        // Laplace's rule of succession gives the chance that a replay in progress fails.
+        let chance = (failures + 1) as f64 / (ended + 2) as f64;
         let expected_failures = failures as f64 + running as f64 * chance;
         // If the failure is rarer than this allows, a fix takes too many passes anyway.
         let most_runs = self.count.unwrap_or(MIN_PASSES * (failures + 1));

@@ -10,16 +10,16 @@
 //!   an id. A replay of another run counts too, but never more often than each of those. The other run may be unable
 //!   to fail, and its passes would then be free.
 
-use super::baseline::{as_seen_in, planned_time, time_to_outlast};
+use super::baseline::{MARGIN, planned_time, time_to_outlast};
 use super::counts::{MAX_WASTED, RunCounts};
 use super::original::Original;
 use super::result::Doubt;
 use super::{Replay, RetestResult, RetestSettings, states};
 use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
 use crate::nights::series::PastRun;
-use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::{DistinctFailure, Reach};
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
+use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
 use std::slice;
 use std::time::Duration;
@@ -306,11 +306,12 @@ impl RelevantRun {
     /// however late they showed, so it must come beyond those too.
     fn time_to_outlast(&self, folder: &RunFolder) -> Option<Duration> {
         let own = time_to_outlast(&self.sought)?;
-        let replays = KeptTrials::read(folder, &self.sought.failure, Vec::new()).of_retests();
-        match replays.slowest(&Played::default()) {
-            None => Some(own),
-            slowest => Some(own.max(time_to_outlast(&as_seen_in(self.sought.clone(), slowest))?)),
-        }
+        let failure = &self.sought.failure;
+        let replays = KeptTrials::read(folder, failure, Vec::new()).of_retests();
+        let Some(slowest) = replays.slowest(&Played::default()) else { return Some(own) };
+        let shown = failure.among(&judging::read_failures(&slowest))?.time?;
+        let whole_seconds = Duration::from_nanos(shown.0).as_secs();
+        Some(own.max(Duration::from_secs(whole_seconds) + MARGIN))
     }
 
     fn expected_passes(&self, runs: &[ReplayedRun]) -> usize {

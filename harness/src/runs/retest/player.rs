@@ -20,6 +20,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The most replays for each processor. All of them count, so a retest takes what the machine bears.
+const RUNS_PER_PROCESSOR: usize = 4;
+
 /// How replays are executed.
 #[derive(Clone, Copy)]
 pub(crate) struct PlaySettings {
@@ -169,7 +172,8 @@ impl Player {
         first: &RunFolder,
     ) -> Result<(), Failure> {
         let PlaySettings { jobs, budget, is_quiet } = self.settings;
-        let all_jobs = self.plans.values().map(|plan| Jobs::for_repeats(jobs, plan));
+        let all_jobs =
+            self.plans.values().map(|plan| Jobs::for_repeats(jobs, RUNS_PER_PROCESSOR, plan));
         let mut jobs = all_jobs
             .min_by_key(|jobs| matches!(jobs, Jobs::Measured { .. }))
             .unwrap_or(Jobs::Fixed(1));

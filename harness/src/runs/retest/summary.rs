@@ -1,5 +1,6 @@
 //! The answers of a retest, for the terminal and as JSON.
 
+use super::baseline::count_after;
 use super::counts::{RunCounts, StateCounts};
 use super::result::{Doubt, Status};
 use super::run::RunRetest;
@@ -183,7 +184,6 @@ pub(super) fn series_text(
     took: Duration,
     style: &Style,
 ) -> String {
-    let measuring = format!("harness retest {}", escaped(&shell_path(&path.to_string_lossy())));
     let mut lines = vec![style.plain("────────────")];
     for result in &retest.results() {
         lines.extend(lines_of(result, "the list of the series", style));
@@ -191,6 +191,7 @@ pub(super) fn series_text(
             lines.push(style.labelled("Report", &style.path(&run.report().to_string_lossy())));
         }
         if result.status() == Status::Unknown && obstacle(result).is_none() {
+            let measuring = measuring_command(path, result);
             lines.push(style.labelled("hint:", &printable(&remedy(&result.counts, &measuring))));
         }
     }
@@ -202,6 +203,16 @@ pub(super) fn series_text(
         style.labelled("Played", &format!("{replays} of {runs} in {}", duration::short(took))),
     );
     lines.join("\n") + "\n"
+}
+
+/// Returns the command that measures the rate of a failure of the series at `path`, in a way that has not been tried.
+fn measuring_command(path: &Path, result: &RetestResult) -> String {
+    let command = format!("harness retest {}", escaped(&shell_path(&path.to_string_lossy())));
+    let id = result.sought.failure.id();
+    match result.counts.attempts.runs {
+        0 => command,
+        replays => format!("{command} --failure {id} --count {}", count_after(replays)),
+    }
 }
 
 /// Like [`series_text`], for programs.
