@@ -260,12 +260,26 @@ fn transactions(
 
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
+
+    // A history from a file has no nodes. A loss on all nodes has its own proof.
+    let mut has_loss = verdict.lost_writes > 0;
+    if facts.nodes > 0
+        && !check.violations.is_empty()
+        && !has_loss
+        && let Some(loss) =
+            durability::loss_on_node(&verdict.isolation.promise, &facts.history.operations)
+    {
+        has_loss = true;
+        // The proof that is shown belongs to an anomaly, so it may not name this write.
+        check.warnings.push(loss.failure.headline.clone());
+        occurrences.push(loss);
+    }
     failures::record(&mut check, occurrences, &mut summaries);
 
     let recording = Recording { summaries: &summaries, ..recording(workload, facts) };
     explain(&mut check, &recording);
     explanation::record_evidence(&mut check, &recording);
-    if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
+    if !has_loss && !verdict.is_durability_in_doubt {
         levels::advise(&mut check, facts);
     }
     (check, orders)
