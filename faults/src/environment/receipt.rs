@@ -158,8 +158,8 @@ impl Receipt {
         errors
     }
 
-    /// Returns whether the fault is known to have run only commands that lose no node. The receipts of unhealed faults
-    /// and of 0.8.0 do not tell.
+    /// Returns whether the fault is known to have run only commands that lose no node. The receipts of 0.8.0 do not
+    /// tell.
     #[doc(hidden)]
     #[must_use]
     pub fn has_harmless_commands(&self) -> bool {

@@ -125,3 +125,43 @@ evidence = "! flock -n $HARNESS_HERE/lock true"
         assert_eq!(receipt(&place, id)["effective"], true, "{left:?}");
     }
 }
+
+#[test]
+fn a_command_that_reports_corruption_is_believed_although_its_next_attempt_succeeds() {
+    let fails_once = |page: &str| {
+        format!("mkdir $HARNESS_HERE/{page} || exit 0; echo 'XX001: bad {page}' >&2; exit 1")
+    };
+    let [setup, evidence, heal] = ["table", "row", "index"].map(fails_once);
+    let keys = format!(
+        "start = \"SERVE\"\nsetup = {setup:?}\n[faults.vacuum]\nloses_node = false\ninject = 'true'\nevidence = {evidence:?}\nheal = {heal:?}\n"
+    );
+    let Some(place) = place_with(&keys) else { return };
+    place.file("my.toml", schedule(&[(200, "vacuum", "n2")]));
+    let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml --json"));
+    assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
+
+    let verdict: Value = serde_json::from_str(&left.stdout).unwrap();
+    let failures = verdict["failures"].as_array().unwrap();
+    let titles = Vec::from_iter(failures.iter().map(|failure| failure["title"].as_str().unwrap()));
+    let title = |page| format!("a server reported corruption: XX001 bad {page}");
+    assert_eq!(titles, ["table", "row", "index"].map(title));
+}
+
+#[test]
+fn a_harmless_fault_whose_heal_fails_excuses_no_corruption() {
+    let keys = r#"
+start = "SERVE"
+
+[faults.vacuum]
+loses_node = false
+limit = "1s"
+inject = "true"
+evidence = "true"
+heal = "echo 'XX001: bad page' >&2; false"
+"#;
+    let Some(place) = place_with(keys) else { return };
+    place.file("my.toml", schedule(&[(200, "vacuum", "n2")]));
+    let left = place.harness(&format!("{RUN} --time 1s --schedule my.toml"));
+    assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
+    assert!(left.stdout.contains("reported-corruption"), "{}", left.stdout);
+}

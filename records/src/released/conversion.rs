@@ -134,6 +134,7 @@ impl From<Observed> for Released {
             Observed::Repeats { counts } => Self::Note { text: counts.describe() },
             Observed::Asked { .. } => Self::Note { text: "the keys that no client changes were read again".to_owned() },
             Observed::Clients { .. } => Self::Note { text: "the clients have stopped".to_owned() },
+            Observed::CommandFailed { error, .. } => Self::Note { text: error },
             Observed::RateLowered => Self::Note { text: "the work began anew at a lower rate".to_owned() },
             Observed::NoPeerTraffic => Self::Note { text: NO_PEER_TRAFFIC.to_owned() },
         }

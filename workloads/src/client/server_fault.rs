@@ -21,7 +21,9 @@ const CODES: [(&str, ServerFault); 6] = [
 ];
 
 /// The words after which clients print a code, in lower case.
-const LABELS: [&str; 3] = ["sqlstate", "status", "code"];
+const LABELS: [&str; 4] = ["sqlstate", "status", "code", "error"];
+/// What stands before the output of a failed command, as in `failed (exit status: 1): `.
+const BEFORE_OUTPUT: &str = "): ";
 
 impl ServerFault {
     /// Returns the fault whose code stands in `error`, and the text from that code on.
@@ -44,7 +46,8 @@ fn is_code(before: &str, after: &str) -> bool {
 
     let previous_word = before.trim_end_matches(|character| !is_of_word(character)).to_lowercase();
     let is_labelled = LABELS.iter().any(|label| previous_word.ends_with(label));
-    before.is_empty() || is_labelled || after.starts_with(": ")
+    let is_at_start = before.is_empty() || before.ends_with(BEFORE_OUTPUT);
+    is_at_start || is_labelled || after.starts_with(": ")
 }
 
 #[cfg(test)]
@@ -57,6 +60,9 @@ mod tests {
             ("XX001", Some(Corruption), "a client program gives only the code"),
             ("ERROR:  XX002: index is corrupt", Some(Corruption), "psql"),
             ("ERROR: invalid page (SQLSTATE XX001)", Some(Corruption), "a driver for Go"),
+            ("ERROR:  XX001", Some(Corruption), "psql with `VERBOSITY=sqlstate`"),
+            (r#"{"error":"DATA_LOSS"}"#, Some(Corruption), "a body in JSON"),
+            ("failed (exit status: 1): XX002 bad index", Some(Corruption), "a command's output"),
             ("status-DATA_LOSS", Some(Corruption), "our client for gRPC"),
             ("rpc error: code = DataLoss desc = gone", Some(Corruption), "gRPC for Go"),
             ("status = StatusCode.DATA_LOSS", Some(Corruption), "gRPC for Python"),

@@ -21,7 +21,7 @@ use crate::target::Target;
 use history::NodeId;
 use parking_lot::Mutex;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 tokio::task_local! {
@@ -251,6 +251,12 @@ impl Fault for OwnClass {
             let player = Player::new(self, context)?;
             if self.deletes_data() { player.rebuild(seen).await } else { player.heal(seen).await }
         })
+    }
+
+    /// A harmless command must not excuse the corruption that made its heal fail.
+    fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
+        let evidence = json!({ "loses_node": self.takes_down() });
+        Some(Evidence { effective: false, reason: String::new(), evidence })
     }
 }
 

@@ -15,10 +15,11 @@ use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use reader::verdicts::{detail, is_handover};
+use records::Observed;
 use records::event::{Event, Sink};
 use records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
 use runner::deployment::RunObserver;
-use runner::recording::recorder::{JsonLines, Recorder};
+use runner::recording::recorder::{Journal, JsonLines, Recorder};
 use serde_json::Value;
 use signs::{Takeover, TakeoverWatch};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +63,7 @@ pub(super) enum Activity {
 #[derive(Clone)]
 pub(super) struct NemesisHooks {
     pub(super) recorder: Arc<Recorder>,
+    journal: Arc<Journal>,
     /// The status of the main kind of node.
     pub(super) view: Arc<ClusterView>,
     kinds: Vec<KindView>,
@@ -106,6 +108,7 @@ struct HookState {
 impl NemesisHooks {
     pub(super) fn new(
         recorder: Arc<Recorder>,
+        journal: Arc<Journal>,
         kinds: Vec<KindView>,
         groups: Arc<dyn Groups>,
         receipts: JsonLines,
@@ -117,7 +120,19 @@ impl NemesisHooks {
         let state = Arc::default();
         let view = Arc::clone(&kinds[0].view);
         let activity = watch::Sender::default();
-        Self { recorder, view, kinds, groups, receipts, sink, activity, work, healed, state }
+        Self {
+            recorder,
+            journal,
+            view,
+            kinds,
+            groups,
+            receipts,
+            sink,
+            activity,
+            work,
+            healed,
+            state,
+        }
     }
 
     fn first_look(&self) -> Duration {
@@ -546,6 +561,10 @@ impl RunObserver for NemesisHooks {
 
     /// Records the receipt of a fault that has ended, and announces the heal, which starts an audit. A run with
     /// rounds announces at most one heal in each [`ANNOUNCEMENT_PAUSE`].
+    fn observe(&self, what: Observed) {
+        self.journal.record(what);
+    }
+
     fn receipt(&self, receipt: &Receipt) {
         self.end(receipt);
         let mut receipt = receipt.clone();

@@ -13,17 +13,20 @@ use crate::engine::worker::Session;
 use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
+use records::Observed;
 use records::event::{Event, Phase};
 use records::values::exit::Failure;
 use records::values::secrets::{MaskedWriter, Secrets};
 use runner::deployment::Deployment;
 use runner::plans::Plan;
+use runner::recording::recorder::Journal;
 use runner::systems::RetriedCommand;
 use std::cell::Cell;
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use workloads::ServerFault;
 use workloads::{Completion, api};
 
 /// How long the first election of a built-in system may take once the nodes are ready.
@@ -140,9 +143,9 @@ async fn set_up(
     let (sender, result) = tokio::sync::oneshot::channel();
     let path = log.clone();
     let failure = Arc::clone(&last);
-    let secrets = run.journal.secrets().clone();
+    let journal = Arc::clone(&run.journal);
     tokio::task::spawn_blocking(move || {
-        let is_done = repeat_setup(&command, &path, secrets, &failure, &|| sender.is_closed());
+        let is_done = repeat_setup(&command, &path, &journal, &failure, &|| sender.is_closed());
         let _ = sender.send(is_done);
     });
 
@@ -174,11 +177,11 @@ async fn set_up(
 fn repeat_setup(
     command: &RetriedCommand,
     log: &Path,
-    secrets: Secrets,
+    journal: &Journal,
     failure: &Mutex<Option<String>>,
     is_over: &dyn Fn() -> bool,
 ) -> bool {
-    let log = SetupLog::create(log, secrets);
+    let log = SetupLog::create(log, journal.secrets().clone());
     let mut attempt = 0;
     while !is_over() {
         attempt += 1;
@@ -192,7 +195,12 @@ fn repeat_setup(
         if output.is_success() || output.is_cancelled() {
             return output.is_success();
         }
-        *failure.lock() = Some(output.failure());
+
+        let how = output.failure();
+        let earlier = failure.lock().replace(how.clone());
+        if ServerFault::find(&how).is_some() && earlier.as_ref() != Some(&how) {
+            journal.record(Observed::CommandFailed { node: None, error: format!("`setup` {how}") });
+        }
         if output.is_hopeless() {
             break;
         }

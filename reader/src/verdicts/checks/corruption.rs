@@ -1,6 +1,6 @@
 //! The check `corruption`: a server that reports corrupt data is believed, unless a fault has damaged files.
 //!
-//! The reports come from the errors of operations, of the commands of faults, and of calls between nodes. An internal
+//! The reports come from the errors of operations, of `setup` and the commands of faults, and of calls between nodes. An internal
 //! error proves no corruption, so it only causes a warning.
 
 use crate::verdicts::evidence::Evidence;
@@ -126,11 +126,21 @@ fn reports(evidence: &Evidence<'_>) -> Vec<Report> {
         }
     }
 
+    let mut observed = BTreeSet::new();
+    for seen in evidence.facts.observations {
+        if let Observed::CommandFailed { node, error } = &seen.what {
+            observed.insert(error.as_str());
+            reports.extend(Report::new(seen.time, *node, "a command", error));
+        }
+    }
+
+    // Only receipts have the errors of built-in systems, and those of the runs of earlier releases.
+    let is_new = |error: &&str| !observed.iter().any(|known| error.contains(known));
     for receipt in evidence.receipts {
         // A receipt does not say when its commands failed, only that they had ended by the heal.
         let time = receipt.healed.unwrap_or(receipt.injected);
         let subject = format!("the fault `{}`", label(&receipt.fault, 40));
-        let errors = receipt.command_errors().into_iter();
+        let errors = receipt.command_errors().into_iter().filter(is_new);
         reports.extend(errors.filter_map(|error| Report::new(time, None, &subject, error)));
     }
 
@@ -204,7 +214,7 @@ mod tests {
             ("disk-error", json!({}), 25, true, "the process has lost what it wrote"),
             ("disk-error", json!({}), 35, false, "the next process must recover"),
             ("vacuum", json!({"loses_node": false}), 15, false, "the command is harmless"),
-            ("shred", json!({}), 15, true, "a failed heal leaves no evidence"),
+            ("shred", json!({}), 15, true, "a receipt of 0.8.0 does not tell"),
             ("wipe", json!({}), 15, false, "the node begins anew"),
             ("shred", json!({"loses_node": true}), 15, true, "the command may do anything"),
         ] {

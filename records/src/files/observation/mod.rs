@@ -309,6 +309,13 @@ pub enum Observed {
     },
     /// The run has lowered its rate before the first fault. The earlier load alone kept writes from succeeding.
     RateLowered,
+    /// An attempt at a command failed with a code by which a server blames itself. A later attempt may have succeeded.
+    CommandFailed {
+        /// The node beside which the command ran. `None` for `setup`.
+        node: Option<NodeId>,
+        /// The name of the command, how it ended, and what it printed.
+        error: String,
+    },
     /// The clients of the work phase have stopped.
     Clients {
         /// The processes of each client, in order. The other processes of the history are the harness's own.

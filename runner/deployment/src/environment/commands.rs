@@ -4,10 +4,13 @@ use super::{RealEnvironment, RunObserver};
 use crate::Deployment;
 use faults::{BoxFuture, CommandCall, CommandStep, Commands, Environment, EnvironmentError};
 use history::NodeId;
+use records::Observed;
 use records::values::duration;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use workloads::ServerFault;
 
 /// The pause between two attempts of a command.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -43,13 +46,15 @@ impl Deployment {
     /// Runs a command until it succeeds, its time is up, or `is_cancelled` returns true. `inject` gets one attempt, because
     /// it need not be safe to repeat.
     ///
-    /// Returns what the command printed, or an empty text if the system has no such command.
+    /// Returns what the command printed, or an empty text if the system has no such command. Passes the error of each
+    /// attempt to `failed`, unless the attempt before it had the same.
     fn run_command(
         &self,
         node: NodeId,
         call: &CommandCall,
         leader: Option<NodeId>,
         is_cancelled: &dyn Fn() -> bool,
+        failed: &dyn Fn(String),
     ) -> Result<String, String> {
         let Some(lifecycle) = self.tested_system().lifecycle() else { return Ok(String::new()) };
         let Some(limit) = lifecycle.limit_of(call) else { return Ok(String::new()) };
@@ -57,6 +62,7 @@ impl Deployment {
 
         let deadline = Instant::now() + limit;
         let is_over = || is_cancelled() || Instant::now() >= deadline;
+        let describe = |how: &str| format!("`{}` for {node} {how}", call.step.name());
         let mut last_failure = None;
         for attempt in 0.. {
             let peer = self.peer_of(node, leader, attempt).and_then(|peer| spec.peers.get(&peer));
@@ -65,7 +71,11 @@ impl Deployment {
                 Ok(Some(printed)) => return Ok(printed),
                 // The attempt was cancelled, or its time ran out.
                 Ok(None) => break,
-                Err(how) => last_failure = Some(how),
+                Err(how) if last_failure.as_ref() == Some(&how) => {}
+                Err(how) => {
+                    failed(describe(&how));
+                    last_failure = Some(how);
+                }
             }
 
             if call.step == CommandStep::Inject || Instant::now() + PAUSE >= deadline {
@@ -76,7 +86,7 @@ impl Deployment {
 
         let how =
             last_failure.unwrap_or_else(|| format!("did not end within {}", duration::text(limit)));
-        Err(format!("`{}` for {node} {how}", call.step.name()))
+        Err(describe(&how))
     }
 
     /// Returns another running node of the same kind: the leader first, and the others in turn for later attempts.
@@ -115,12 +125,25 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         // The future owns `waiting`, so the blocking thread sees when the future is dropped.
         let waiting = Arc::new(());
         let caller = Arc::downgrade(&waiting);
+        let (sender, mut errors) = mpsc::unbounded_channel();
         let result = self.run_blocking(move |deployment| {
-            Ok(deployment.run_command(node, &call, leader, &|| caller.strong_count() == 0))
+            let is_cancelled = || caller.strong_count() == 0;
+            let failed = |error| drop(sender.send(error));
+            Ok(deployment.run_command(node, &call, leader, &is_cancelled, &failed))
         });
+
+        // A receipt has at most the error of the last attempt, and does not say when that was.
+        let record_errors = async move {
+            while let Some(error) = errors.recv().await {
+                if ServerFault::find(&error).is_some() {
+                    self.observer.observe(Observed::CommandFailed { node: Some(node), error });
+                }
+            }
+        };
         Box::pin(async move {
             let _waiting = waiting;
-            result.await?.map_err(EnvironmentError)
+            let (result, ()) = tokio::join!(result, record_errors);
+            result?.map_err(EnvironmentError)
         })
     }
 

@@ -31,6 +31,7 @@ use faults::{
 use faults::{Commands, LoadChange, MomentLog, ObservedShutdown};
 use history::{Nanos, NodeId};
 use new_lines::NewLines;
+use records::Observed;
 use restores::RestoreLog;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -96,6 +97,10 @@ pub trait RunObserver: Send + Sync {
 
     /// Writes a receipt to `faults.jsonl`.
     fn receipt(&self, receipt: &Receipt);
+
+    /// Writes an observation to `cluster.jsonl`.
+    #[doc(hidden)]
+    fn observe(&self, _what: Observed) {}
 }
 
 /// The [`Environment`] of real processes. Its actions on processes need a Tokio runtime.
