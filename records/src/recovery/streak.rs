@@ -97,7 +97,7 @@ impl Attempt<'_> {
     }
 
     /// Returns whether no state of the data keeps the operation from succeeding at once.
-    pub(super) fn must_succeed(&self, claim: &Claim) -> bool {
+    pub fn must_succeed(&self, claim: &Claim) -> bool {
         !claim.subscriptions.contains(&self.f)
             && (self.only_reads(claim) || UNCONDITIONAL.contains(&self.f))
     }

@@ -3,9 +3,12 @@
 //! The state machine in `records::recovery` finds the delays. `replay` feeds it, and `proof` puts a delay into words.
 //! `stalls` tells one failure from another. This file adds what only the last calm period must show: that every node was seen to serve.
 //!
+//! `conflicts` finds a time in which nothing was committed, although no answer was wrong.
+//!
 //! `absences` finds the times in which a minority was away, and `failover` judges them.
 
 mod absences;
+mod conflicts;
 pub(super) mod failover;
 mod proof;
 mod rejoin;
@@ -46,7 +49,8 @@ pub(super) fn recovery_of(
     observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, properties.reads));
     let facts = &Facts { observations: &observations, ..*facts };
 
-    let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
+    let claim = claim(facts, properties, kinds);
+    let machine = replay::replay(facts, claim.clone(), shards);
     let required = required(facts, properties, &machine);
     let last = (machine.period(), final_delays(facts, &machine));
     let periods = machine.earlier_delays().iter().chain([&last]);
@@ -63,6 +67,11 @@ pub(super) fn recovery_of(
         Some((check, _)) => check.clone(),
         None => last_period(facts, &machine, &required),
     };
+    if check.verdict == Verdict::Valid
+        && let Some(message) = conflicts::describe(facts, &claim)
+    {
+        check = Check::of(CheckName::Recovery, Verdict::Unknown, message);
+    }
     proof::set_failures(&mut check, late.into_iter().map(|(_, failures)| failures).collect());
 
     for (_, delays) in periods {
