@@ -8,7 +8,7 @@ use records::values::exit::Exit;
 use runner::plans::{ClientCounts, Plan};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use workloads::KvOperation;
+use workloads::{KvAnswer, KvOperation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const N3: NodeId = NodeId(3);
@@ -395,5 +395,24 @@ fn the_limit_holds_from_the_first_successful_write() {
         let run = system.schedule(&late_kill).run("--time 36s");
         assert_eq!(run.result.as_ref().unwrap().exit, exit, "{why}: {:?}", run.check("recovery"));
         assert!(run.judge_again().checks.contains(run.check("recovery")), "{why}");
+    }
+}
+
+#[test]
+fn a_leader_that_serves_alone_does_not_prove_a_failover() {
+    for (keys, verdict, words, why) in [
+        (LIMIT, Verdict::Unknown, "only n1 acknowledged writes", "the others missed the limit"),
+        ("probe = 'x'", Verdict::Valid, "no failover was seen", "there is no limit"),
+    ] {
+        let system = without_failover(keys).replying(|call| match call.operation {
+            _ if !call.has_absent_node => Reply::Serve,
+            KvOperation::Write { .. } if call.is_cut_off => Reply::Answer(KvAnswer::Done),
+            _ => Reply::Refuse("no-leader"),
+        });
+        let run = system.schedule(&fault_of_n1(2, 9, PARTITION)).run("--time 13s");
+
+        let check = run.check("recovery");
+        assert_eq!(check.verdict, verdict, "{why}: {check:?}");
+        assert!(check.message.contains(words) || warns(&run, words), "{why}: {check:?}");
     }
 }

@@ -25,13 +25,17 @@ pub(super) struct Absence<'a> {
     pub(super) served_after: Option<Duration>,
     /// Whether they did so in place of a leader that was away.
     pub(super) is_failover: bool,
+    /// For how long no other fault was in effect.
+    pub(super) time_alone: Duration,
     /// The longest time without an acknowledged change, while no other fault was in effect.
     pub(super) silence: Option<Silence>,
 }
 
-/// A time in which the remaining nodes were asked, and no node acknowledged a change.
+/// A time in which the remaining nodes were asked, and acknowledged no change.
 pub(super) struct Silence {
     pub(super) span: Wait,
+    /// Whether the nodes that were cut off acknowledged changes meanwhile.
+    pub(super) is_minority_serving: bool,
     /// The part of the span during which clients kept asking. At its end, every remaining node still failed to serve.
     /// `None` if some node was not asked.
     pub(super) proven: Option<Wait>,
@@ -84,9 +88,11 @@ impl<'a> Finder<'a> {
         let first_change = self.attempts(fault.start, end).find(is_by_others);
         let served_after = first_change.map(|attempt| time_between(fault.start, attempt.ended));
         let is_failover = served_after.is_some() && self.has_replaced_leader(fault, &away, end);
-        let silence =
-            self.alone_until(fault, end).and_then(|to| self.silence(fault.start, to, &away));
-        Some(Absence { fault, away, served_after, is_failover, silence })
+
+        let alone_until = self.alone_until(fault, end);
+        let time_alone = alone_until.map_or(Duration::ZERO, |to| time_between(fault.start, to));
+        let silence = alone_until.and_then(|to| self.silence(fault.start, to, &away));
+        Some(Absence { fault, away, served_after, is_failover, time_alone, silence })
     }
 
     /// Returns whether the leader was among the nodes that were `away`, and had a successor by `end`.
@@ -123,7 +129,14 @@ impl<'a> Finder<'a> {
 
     /// Returns the longest silence between two times. Returns `None` if no remaining node failed to serve in it.
     fn silence(&self, from: Nanos, to: Nanos, away: &[NodeId]) -> Option<Silence> {
-        let span = self.longest_gap(from, to);
+        let gap_of_all = self.longest_gap(from, to, &[]);
+        let gap_of_others = self.longest_gap(from, to, away);
+        // A leader that is cut off may go on serving. That must not hide that the others missed the limit.
+        let outlasts_limit =
+            |gap: Wait| self.plan.failover_limit().is_some_and(|limit| gap.length() >= limit);
+        let is_minority_serving = outlasts_limit(gap_of_others) && !outlasts_limit(gap_of_all);
+        let span = if is_minority_serving { gap_of_others } else { gap_of_all };
+
         let is_remaining =
             |node: &NodeId| self.claim.serving.contains(node) && !away.contains(node);
         let attempts = Vec::from_iter(
@@ -165,15 +178,17 @@ impl<'a> Finder<'a> {
         for attempt in failures.iter().filter(|attempt| !attempt.error.is_empty()) {
             *errors.entry(attempt.error.to_owned()).or_default() += 1;
         }
-        Some(Silence { span, proven, errors })
+        Some(Silence { span, is_minority_serving, proven, errors })
     }
 
-    /// Returns the longest time between `from` and `to` in which no change was acknowledged.
-    fn longest_gap(&self, from: Nanos, to: Nanos) -> Wait {
+    /// Returns the longest time between `from` and `to` in which only `ignored` nodes acknowledged a change, if any.
+    fn longest_gap(&self, from: Nanos, to: Nanos, ignored: &[NodeId]) -> Wait {
         // An attempt that ended after `from` may have begun a whole deadline earlier.
         let earliest = Nanos(from.0.saturating_sub(self.plan.deadline.as_nanos() as u64));
-        let changes =
-            self.attempts(earliest, to).filter(|attempt| self.is_acknowledged_change(attempt));
+        let changes = self.attempts(earliest, to).filter(|attempt| {
+            self.is_acknowledged_change(attempt)
+                && attempt.node.is_none_or(|node| !ignored.contains(&node))
+        });
         let mut times = Vec::from_iter(changes.map(|attempt| attempt.ended));
         times.retain(|time| (from..to).contains(time));
         times.extend([from, to]);

@@ -65,6 +65,7 @@ pub(in crate::verdicts) fn add_to(
         (None, None) if !is_seen && review.must_test_failover() => {
             check.warn_of_time(review.why_untested());
         }
+        (None, None) if !is_seen => check.warnings.extend(review.warning_of_idle_majority()),
         (None, None) => {}
     }
 
@@ -196,6 +197,8 @@ impl<'a> Review<'a> {
         // The verdict is invalid only if no doubt remains.
         let proven = silence.proven.filter(|wait| wait.length() >= limit);
         let doubt = match proven {
+            // A system may rightly keep a leader that its clients and its lock service still reach.
+            _ if silence.is_minority_serving => "; but clients were served meanwhile",
             None => {
                 "; but not every other node was asked for the whole limit; try a longer fault or more `--clients`"
             }
@@ -217,6 +220,9 @@ impl<'a> Review<'a> {
 
         let errors =
             ErrorCounts::of_failures(&silence.errors).describe("attempts at the other nodes");
+        if verdict == Verdict::Invalid || silence.is_minority_serving {
+            check.hints.push(NO_FAILOVER_HINT.to_owned());
+        }
         if verdict == Verdict::Unknown {
             check.warnings.extend(errors);
             return check;
@@ -244,7 +250,6 @@ impl<'a> Review<'a> {
             Violation { exact: true, sentences, ..Violation::default() },
         );
 
-        check.hints.push(NO_FAILOVER_HINT.to_owned());
         check.set_failures([DistinctFailure {
             time: Some(span.from),
             headline: message,
@@ -343,6 +348,19 @@ impl<'a> Review<'a> {
         format!("no failover was seen, so `survives` is untested: {why}")
     }
 
+    /// Warns of a long absence in which the other nodes acknowledged no change, although it had no silence. The leader
+    /// may have served alone, or the others may have answered with conflicts.
+    fn warning_of_idle_majority(&self) -> Option<String> {
+        let idle = self.absences.iter().find(|absence| {
+            absence.served_after.is_none() && absence.time_alone >= SHORTEST_SILENCE
+        })?;
+        Some(format!(
+            "no failover was seen, so `survives` is untested: the other nodes acknowledged no write for {}, with {}",
+            short(idle.time_alone),
+            idle.fault.caption()
+        ))
+    }
+
     /// Warns if a system without a failover never served while any minority was away.
     fn warning_without_leader(&self) -> Option<String> {
         if self.absences.iter().any(|absence| absence.served_after.is_some()) {
@@ -359,7 +377,12 @@ fn describe(absence: &Absence<'_>, silence: &Silence) -> String {
     let from = silence.span.from.as_seconds();
     let length = short(silence.span.length());
     let fault = absence.fault.caption();
-    format!("no write succeeded for {length} from {from:.1} s, with {fault}")
+    let what = if silence.is_minority_serving {
+        format!("only {} acknowledged writes", names(&absence.away))
+    } else {
+        "no write succeeded".to_owned()
+    };
+    format!("{what} for {length} from {from:.1} s, with {fault}")
 }
 
 fn names(nodes: &[NodeId]) -> String {
