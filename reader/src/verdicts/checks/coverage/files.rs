@@ -9,6 +9,8 @@ use history::{History, Outcome};
 
 /// Fewer operations without a success at the end of a history are taken for chance.
 const LEAST_FAILURES: u64 = 20;
+/// A period with fewer operations may only lie between the start and the end of one action of the nemesis.
+const LEAST_OF_PERIOD: u64 = 5;
 const HINT: &str =
     "the errors in the history may say why; a system that gives no answer cannot give a wrong one";
 
@@ -71,10 +73,28 @@ pub(in crate::verdicts) fn check(search: &Check, periods: &[Period]) -> Option<C
             counted(sum(silent_end).other, "operation"),
         )
     } else {
-        return None;
+        alternating_silence(during_faults)?
     };
     let answers = counted(all.ok, "operation") + " succeeded after the first event of the nemesis";
     Some(Check { warnings: vec![warning], ..summary(answers) })
+}
+
+/// Returns a warning if no two periods in a row have answers. Faults and calm times alternate, so all the answers may
+/// be from the calm times.
+fn alternating_silence(periods: &[Period]) -> Option<String> {
+    let long = periods.iter().filter(|period| period.ok + period.other >= LEAST_OF_PERIOD);
+    let long = Vec::from_iter(long);
+    let silent = long.iter().filter(|period| period.ok == 0).count();
+    let has_answers_in_a_row = long.windows(2).any(|pair| pair[0].ok > 0 && pair[1].ok > 0);
+    if silent == 0 || has_answers_in_a_row {
+        return None;
+    }
+
+    Some(format!(
+        "no operation succeeded in {silent} of the {} periods between events of the nemesis; if those were its faults, \
+         the history has no answer from the time of a fault",
+        long.len()
+    ))
 }
 
 fn sum(periods: &[Period]) -> Period {
@@ -115,6 +135,13 @@ mod tests {
         let path = folder.path().join("history.edn");
         let dead_end = format!("|+|{}|", "-".repeat(20));
         for (script, verdict, warning, why) in [
+            (
+                "||-----||+++++||-----||+",
+                Verdict::Valid,
+                Some("in 2 of the 3"),
+                "only between faults",
+            ),
+            ("|-----|+++++|+++++|+", Verdict::Valid, None, "the second fault has answers"),
             ("|-+|-+", Verdict::Valid, None, "there are answers"),
             ("---", Verdict::Valid, None, "there is no nemesis"),
             ("|--|--", Verdict::Unknown, None, "all answers precede the faults"),
