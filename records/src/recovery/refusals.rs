@@ -9,7 +9,23 @@ const LEAST_REFUSALS: u64 = 20;
 /// At most one failure in this many may be something else, such as a timeout.
 const FAILURES_PER_STRAY: u64 = 10;
 /// Parts of errors that name no answer of a node, or a node's own wait for another, in lower case.
-const NO_ANSWER: [&str; 4] = ["timeout", "timed", "deadline", "conn"];
+const NO_ANSWER: [&str; 13] = [
+    "timeout",
+    "timed",
+    "deadline",
+    "conn",
+    "transport",
+    "socket",
+    "pipe",
+    "closed",
+    "reset",
+    "eof",
+    "unreachable",
+    "not-sent",
+    "client-",
+];
+/// The error of our own clients for an answer that ended early.
+const CUT: &str = "cut";
 /// The beginnings of words by which a node refuses a request because of its data.
 const OF_DATA: [&str; 8] = [
     "conflict",
@@ -21,7 +37,7 @@ const OF_DATA: [&str; 8] = [
     "status-409",
     "status-423",
 ];
-/// Parts of errors by which a node says that it has other work to finish first.
+/// Parts of errors by which a node says that it has other work to finish first, even if they also name its data.
 const OF_READINESS: [&str; 10] = [
     "leader",
     "quorum",
@@ -40,7 +56,7 @@ const OF_READINESS: [&str; 10] = [
 pub enum Refusals {
     /// The data forbade the requests, as a lock does.
     OfData,
-    /// Some nodes were not ready. Load can prolong a start or an election without any bound.
+    /// Some nodes were not ready, or gave a reason that is not understood. Load can prolong a start or an election without any bound.
     OfReadiness,
 }
 
@@ -71,13 +87,12 @@ impl Refusals {
     pub(super) fn of_error(error: &str) -> Option<Self> {
         let error = error.to_lowercase();
         let has_any = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-        if has_any(&NO_ANSWER) {
-            None
-        } else if has_any(&OF_READINESS) {
-            Some(Self::OfReadiness)
-        } else {
-            OF_DATA.iter().any(|word| has_word(&error, word)).then_some(Self::OfData)
+        if error == CUT || has_any(&NO_ANSWER) {
+            return None;
         }
+
+        let names_data = OF_DATA.iter().any(|word| has_word(&error, word));
+        Some(if names_data && !has_any(&OF_READINESS) { Self::OfData } else { Self::OfReadiness })
     }
 }
 
@@ -96,8 +111,14 @@ mod tests {
             ("key-locked", Some(Refusals::OfData)),
             ("deadlock", Some(Refusals::OfData)),
             // "clock" and "blocked" only contain the letters of "lock".
-            ("clock-skew", None),
-            ("blocked", None),
+            ("clock-skew", Some(Refusals::OfReadiness)),
+            ("blocked", Some(Refusals::OfReadiness)),
+            // An error that is not understood is still an answer of the node.
+            ("status-500", Some(Refusals::OfReadiness)),
+            ("CLUSTERDOWN", Some(Refusals::OfReadiness)),
+            ("timeout", None),
+            ("Broken pipe", None),
+            ("client-silent", None),
             ("rejected_execution", Some(Refusals::OfReadiness)),
         ] {
             assert_eq!(
