@@ -112,9 +112,14 @@ pub(super) fn interpret(
     }
 
     if reader.unclear_answers > 0 {
+        let remedy = match reader.has_model {
+            true => "give the `status` ok to those that are real answers",
+            false => {
+                "if the system really returned such a text, it showed a value that nobody wrote"
+            }
+        };
         warnings.push(format!(
-            "{} of the answers look like `timeout` or `pending`, and count as unknown outcomes; \
-             give the `status` ok to those that are real answers",
+            "{} of the answers look like `timeout` or `pending`, and count as unknown outcomes; {remedy}",
             reader.unclear_answers
         ));
     }
@@ -172,7 +177,7 @@ struct Interpreter {
     writes_return_revisions: bool,
     stored_words: BTreeSet<String>,
     unclear_errors: u64,
-    /// How many answers for a user's model were taken for unknown outcomes.
+    /// How many answers of queries, or for a user's model, were taken for unknown outcomes.
     unclear_answers: u64,
 }
 
@@ -189,7 +194,9 @@ impl Interpreter {
         // Any text may be an answer for a user's model, so only the record can tell.
         let is_answer = self.has_model && status == Some(Status::Ok);
         if !is_answer && let Some(word) = self.status_in(output.as_ref(), &f) {
-            if self.has_model && status.is_none() && end.is_some() {
+            // A query may really have found the word, which would be a value that nobody wrote.
+            let may_be_data = word == Status::Unknown && (self.has_model || QUERIES.contains(&&*f));
+            if may_be_data && matches!(status, None | Some(Status::Ok)) && end.is_some() {
                 self.unclear_answers += 1;
             }
             // If the fields disagree, the later variant of `Status` decides.

@@ -123,6 +123,21 @@ fn an_answer_for_a_model_is_not_dropped_silently() {
 }
 
 #[test]
+fn an_answer_of_a_read_is_not_dropped_silently() {
+    for (status, warnings, why) in [
+        ("", 1, "the word may be a value that nobody wrote"),
+        ("ok", 1, "the status disagrees"),
+        ("timeout", 0, "the status agrees"),
+    ] {
+        let history = table(&format!("0,read,a,,pending,{status},1,2\n0,write,a,7,,ok,3,4"));
+
+        assert_eq!(all_said(&history)[0], "0 read a null → info -", "{why}");
+        let counted = history.warnings.iter().filter(|it| it.starts_with("1 of the answers"));
+        assert_eq!(counted.count(), warnings, "{why}");
+    }
+}
+
+#[test]
 fn an_error_that_contains_a_stored_word_stays_an_error() {
     for (update, result, outcome, why) in [
         ("write,a,ok", "error: broken pipe", "info -", "only `ok` was written"),
