@@ -58,12 +58,11 @@ fn what_a_killed_harness_recorded_is_judged() {
         ("crashes", "valid"),
         ("recovery", "valid"),
         ("coverage", "unknown"),
-        ("power", "unknown"),
+        // Every function that was invoked has succeeded.
+        ("power", "valid"),
     ];
     let expected = expected.map(|(name, verdict)| (name.to_owned(), verdict.to_owned()));
-    let found = verdicts(&left);
-    assert_eq!(found[..4], expected[..4]);
-    assert_eq!(found.len(), 5);
+    assert_eq!(verdicts(&left), expected);
 
     let stored: VerdictDocument =
         serde_json::from_str(&place.read(&format!("{RUN}/verdict.json"))).unwrap();

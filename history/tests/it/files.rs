@@ -239,14 +239,17 @@ fn equal_names_of_a_history_are_one_allocation() {
 
 #[test]
 fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
-    // Records the size of each write, and fails after the given number of writes.
-    struct Counting(Vec<usize>, usize);
-    impl Write for Counting {
+    /// Keeps each write, and fails once when it has `room` of them. Later writes would succeed again.
+    struct Disk {
+        writes: Vec<Vec<u8>>,
+        room: Option<usize>,
+    }
+    impl Write for Disk {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            if self.0.len() == self.1 {
+            if self.room.take_if(|room| *room == self.writes.len()).is_some() {
                 return Err(io::Error::other("disk full"));
             }
-            self.0.push(bytes.len());
+            self.writes.push(bytes.to_vec());
             Ok(bytes.len())
         }
         fn flush(&mut self) -> io::Result<()> {
@@ -255,18 +258,20 @@ fn one_line_is_one_write_and_nothing_follows_a_failed_one() {
     }
 
     let events = events(1, 10);
-    let mut writer = Writer::new(Counting(Vec::new(), 6), &header()).unwrap();
-    let written: Vec<bool> = events.iter().map(|event| writer.append(event).is_ok()).collect();
-    assert_eq!(written.iter().filter(|ok| **ok).count(), 5, "the header is the sixth write");
-    let mut output = writer.into_inner();
-    assert_eq!(output.0.len(), 6, "one write for the header, and one for each of five events");
-    output.1 = 100;
-
-    // The disk is full after the header.
-    let mut writer = Writer::new(Counting(Vec::new(), 1), &header()).unwrap();
-    assert!(writer.append(&events[0]).is_err());
-    let again = writer.append(&events[1]).unwrap_err().to_string();
+    let mut writer = Writer::new(Disk { writes: Vec::new(), room: Some(6) }, &header()).unwrap();
+    for event in &events[..5] {
+        writer.append(event).unwrap();
+    }
+    assert!(writer.append(&events[5]).is_err(), "the header and five events fill the disk");
+    let again = writer.append(&events[6]).unwrap_err().to_string();
     assert!(again.contains("an earlier line"), "{again}");
+
+    let writes = writer.into_inner().writes;
+    assert_eq!(writes.len(), 6, "nothing follows the failed write, although there is room again");
+    for write in writes {
+        let newline = write.iter().position(|byte| *byte == b'\n');
+        assert_eq!(newline, Some(write.len() - 1), "a write is exactly one line");
+    }
 }
 
 #[test]
