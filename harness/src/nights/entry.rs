@@ -38,6 +38,13 @@ impl KnownEntry {
     pub(super) fn has_crash_pattern(&self) -> bool {
         self.log.is_some() && self.id.starts_with("crash-")
     }
+
+    /// Returns the classes of this entry, and of those that list the same failure with another fault.
+    pub(super) fn listed_faults<'a>(&self, known: &'a KnownEntries) -> Vec<&'a str> {
+        let has_other_pattern = |other: &Self| other.log.is_some() && other.log != self.log;
+        let alike = known.keys().filter(|other| other.id == self.id && !has_other_pattern(other));
+        alike.filter_map(|other| other.fault.as_deref()).collect()
+    }
 }
 
 impl From<&str> for KnownEntry {

@@ -62,6 +62,12 @@ impl<'a> Occurrence<'a> {
         }
     }
 
+    /// Returns whether the window of each later occurrence in the run has one of these classes.
+    pub(super) fn recurs_only_with(&self, classes: &[&str]) -> bool {
+        let mut windows = self.failure.recurrences.iter().map(|again| &again.faults_in_window);
+        windows.all(|window| classes.iter().any(|class| window.contains(*class)))
+    }
+
     /// Returns whether the log fits the entry's pattern. `None` if nothing was recorded that tells.
     ///
     /// The lines before a crash count only if the entry names the crash. They may be there by chance, or be those of
@@ -149,7 +155,9 @@ impl<'a> FailureGroup<'a> {
         // What an old record does not tell counts for the entry, so that the failure keeps its past. Tonight it does not.
         let is_past = !std::ptr::eq(seen.night, tonight);
         let has_fault = |entry: &KnownEntry| {
-            entry.fault.as_ref().is_none_or(|class| seen.has_fault(class).unwrap_or(is_past))
+            let Some(class) = &entry.fault else { return true };
+            seen.has_fault(class).unwrap_or(is_past)
+                && seen.recurs_only_with(&entry.listed_faults(&plan.known))
         };
         let by_id = named.iter().find(|entry| {
             // An id of an earlier release may cover several crashes, so it does not name this one.

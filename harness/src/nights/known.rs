@@ -80,6 +80,12 @@ impl<'a> Listing<'a> {
                     entry.id
                 )
             }
+            Some(class) if !example.recurs_only_with(&entry.listed_faults(&plan.known)) => {
+                format!(
+                    "{} is listed with the fault {class}, but occurred again in the same run without it",
+                    entry.id
+                )
+            }
             _ => format!("{} is listed with a `log` that this failure does not fit", entry.id),
         });
         let advice = (!entries.is_empty()).then(|| Vec::from_iter(unmet).join("; "));

@@ -34,8 +34,10 @@ fn fault<'a>(group: &FailureGroup<'a>) -> Option<&'a str> {
     let needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
     let in_window = example.failure.faults_in_window.iter().flatten();
     let mut classes = needs.chain(&example.recorded.suspect_classes).chain(in_window);
-    let is_shared =
-        |class: &&String| group.latest().iter().all(|seen| seen.has_fault(class) == Some(true));
+    let is_shared = |class: &&String| {
+        let mut runs = group.latest().iter();
+        runs.all(|seen| seen.has_fault(class) == Some(true) && seen.recurs_only_with(&[class]))
+    };
     classes.find(is_shared).map(String::as_str).filter(|class| escaped(class) == *class)
 }
 

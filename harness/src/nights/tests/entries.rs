@@ -98,6 +98,21 @@ fn a_fault_is_judged_for_each_run() {
 }
 
 #[test]
+fn a_fault_is_judged_for_each_occurrence_in_a_run() {
+    let mut run = json!(lost("power-loss"));
+    run["failures"][0]["recurrences"] = json!([{"faults_in_window": ["partition"]}]);
+    let run: RunRecord = serde_json::from_value(run).unwrap();
+    let [power, partition] =
+        ["power-loss", "partition"].map(|class| entry(&id(&run), &format!("fault = '{class}'")));
+    let night = |entries: &str| with_entries(entries, vec![run.clone()]);
+
+    assert_eq!(judged(&night(&power), &[]), "invalid: NEW 1", "the second loss is not listed");
+    assert!(markdown(&night(&power), &[]).contains("occurred again"));
+    assert_eq!(judged(&night(&(power + &partition)), &[]), "valid: KNOWN 1", "both are listed");
+    assert!(!markdown(&night(""), &[]).contains("# fault"), "no class fits both losses");
+}
+
+#[test]
 fn a_pattern_accepts_exactly_the_crashes_that_fit() {
     let other_key = GAP.replace("alpha", "omega");
     let after_load = format!("12:00:01 INFO loading\n{GAP}");

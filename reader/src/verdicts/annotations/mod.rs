@@ -8,7 +8,9 @@ mod leads;
 use super::causes::{advice, busy_machine};
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
+use super::evidence::facts::{Facts, Injection};
 use super::explanation::{Origin, Window, add_fault_bars, add_shards, effects, scene};
+use super::failures::{DistinctFailure, Recurrence};
 use super::{Check, VerdictDocument};
 use crate::verdicts::fact;
 use history::Nanos;
@@ -39,6 +41,9 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
         let failures = check.failures();
         let windows = failures.iter().map(|failure| Window::of_failure(failure, check, facts));
         let mut windows = Vec::from_iter(windows).into_iter();
+        let recurrences =
+            failures.iter().map(|failure| recurrences(failure, check, facts, &effects));
+        let mut recurrences = Vec::from_iter(recurrences).into_iter();
         check.annotate_failures(|failure| {
             let window = windows.next().flatten();
             if let Some(window) = &window {
@@ -58,8 +63,29 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
                 Some(window) => window.classes(&effects),
                 None => failure.faults_before.clone(),
             });
+
+            failure.recurrences = recurrences.next().unwrap_or_default();
+            failure.drop_alike_recurrences();
         });
     }
+}
+
+/// Returns the recurrences of a failure that have a window, each with its classes.
+fn recurrences(
+    failure: &DistinctFailure,
+    check: &Check,
+    facts: &Facts<'_>,
+    effects: &[Injection],
+) -> Vec<Recurrence> {
+    let mut occurrence = failure.clone();
+    let with_classes = |again: &Recurrence| {
+        occurrence.time = Some(again.time?);
+        occurrence.seen_right = again.seen_right;
+        occurrence.violation = again.violation;
+        let window = Window::of_failure(&occurrence, check, facts)?;
+        Some(Recurrence { faults_in_window: window.classes(effects), ..again.clone() })
+    };
+    failure.recurrences.iter().filter_map(with_classes).collect()
 }
 
 /// Adds the known bugs of the tested version to the messages of the checks that they explain.
@@ -125,10 +151,35 @@ fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>
 mod tests {
     use super::*;
     use crate::verdicts::Verdict;
-    use crate::verdicts::evidence::facts::Facts;
     use crate::verdicts::explanation::ShownChecks;
     use history::{Header, History, NodeId, Order};
     use serde_json::{from_value, json};
+
+    #[test]
+    fn each_occurrence_of_a_failure_has_its_own_window() {
+        const SECOND: u64 = 1_000_000_000;
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let receipts = [(1, "kill", 10), (2, "pause", 100)].map(|(id, class, start)| {
+            let receipt = json!({"id": id, "fault": class, "target": "one", "nodes": ["n2"], "injected": start * SECOND,
+                "in_effect": start * SECOND, "healed": (start + 5) * SECOND, "evidence": {}, "effective": true, "reason": ""});
+            from_value(receipt).unwrap()
+        });
+        let injections = &crate::verdicts::evidence::injection::injections(&receipts, &[]);
+        let facts = Facts { injections, ..Facts::of(&history) };
+
+        // The first two crashes come during the kill, and the third during the pause.
+        let mut checks = [Check::new("crashes", Verdict::Invalid, "n2 ended")];
+        checks[0].set_failures([11, 13, 101].map(|second| DistinctFailure {
+            time: Some(Nanos(second * SECOND)),
+            ..DistinctFailure::of_output(&["no entry".to_owned()])
+        }));
+        add_windows(&mut checks, &Evidence::of(facts));
+
+        let failure = json!(checks[0].failures()[0]);
+        assert_eq!(failure["faults_in_window"], json!(["kill"]));
+        let later = json!([{"time": 101 * SECOND, "faults_in_window": ["pause"]}]);
+        assert_eq!(failure["recurrences"], later);
+    }
 
     #[test]
     fn the_last_strike_is_a_warning_only_in_the_document() {

@@ -40,6 +40,9 @@ pub(super) const FAILURES: FactKey<Vec<DistinctFailure>> = FactKey::new("distinc
 /// The kinds of failure that a check has not sought throughout the run.
 pub(super) const UNTESTED_KINDS: FactKey<Vec<FailureKind>> = FactKey::new("untested_kinds");
 
+/// Occurrences without a proof that are closer than this have the same faults, so only one of them is kept.
+const RECURRENCE_GAP_NANOS: u64 = 1_000_000_000;
+
 /// How much harm a failure does. A greater value is graver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -92,6 +95,9 @@ pub struct DistinctFailure {
     /// records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faults_in_window: Option<BTreeSet<String>>,
+    /// The later occurrences. A finished verdict keeps one for each other set of classes than `faults_in_window`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recurrences: Vec<Recurrence>,
     /// For a crash, what the process printed. Each occurrence in the run that differs has an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outputs: Vec<CrashOutput>,
@@ -104,6 +110,33 @@ pub struct DistinctFailure {
     /// For a stall, the first errors that the nodes logged and survived, each after its count and its nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logged_errors: Vec<String>,
+}
+
+/// A further occurrence of a failure in the same run, which may come from another bug. The fields are those of
+/// [`DistinctFailure`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Recurrence {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Nanos>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_right: Option<Nanos>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub violation: Option<usize>,
+    pub faults_in_window: BTreeSet<String>,
+}
+
+impl Recurrence {
+    fn of(failure: &DistinctFailure) -> Self {
+        let DistinctFailure { time, seen_right, violation, .. } = *failure;
+        let faults_in_window = failure.faults_in_window.clone().unwrap_or_default();
+        Self { time, seen_right, violation, faults_in_window }
+    }
+
+    fn closely_follows(&self, earlier: &Self) -> bool {
+        let gap = self.time.zip(earlier.time).map(|(own, other)| own.0.abs_diff(other.0));
+        self.violation.is_none() && gap.is_none_or(|gap| gap < RECURRENCE_GAP_NANOS)
+    }
 }
 
 impl DistinctFailure {
@@ -125,6 +158,7 @@ impl DistinctFailure {
             violation: None,
             faults_before: BTreeSet::new(),
             faults_in_window: None,
+            recurrences: Vec::new(),
             outputs: Vec::new(),
             follows_crash: None,
             repeated_line: None,
@@ -158,6 +192,13 @@ impl DistinctFailure {
 
     /// Takes in a further occurrence of this failure. The earliest time and the first proof are kept.
     fn merge(&mut self, other: Self) {
+        let is_earlier = other.time.zip(self.time).is_some_and(|(others, own)| others < own);
+        let later = Recurrence::of(if is_earlier { self } else { &other });
+        if !self.recurrences.last().is_some_and(|last| later.closely_follows(last)) {
+            self.recurrences.push(later);
+        }
+        self.recurrences.extend(other.recurrences);
+
         self.time = self.time.into_iter().chain(other.time).min();
         for id in other.former_ids {
             if !self.has_id(&id) {
@@ -171,6 +212,12 @@ impl DistinctFailure {
             self.violation = other.violation;
             self.headline = other.headline;
         }
+    }
+
+    /// Keeps only the recurrences whose windows have other classes than all earlier ones.
+    pub(super) fn drop_alike_recurrences(&mut self) {
+        let mut windows = BTreeSet::from([self.faults_in_window.clone().unwrap_or_default()]);
+        self.recurrences.retain(|again| windows.insert(again.faults_in_window.clone()));
     }
 
     /// Takes a missing headline and time from the proof.
@@ -271,7 +318,10 @@ pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
     for failure in failures {
         match distinct.iter_mut().find(|kept| kept.signature == failure.signature) {
             Some(kept) => {
-                failure.outputs.into_iter().for_each(|output| output.add_to(&mut kept.outputs))
+                kept.recurrences.push(Recurrence::of(&failure));
+                kept.recurrences.extend(failure.recurrences);
+                kept.drop_alike_recurrences();
+                failure.outputs.into_iter().for_each(|output| output.add_to(&mut kept.outputs));
             }
             None => distinct.push(failure),
         }
