@@ -10,6 +10,7 @@ use records::{RunFolder, write_json};
 use runner::plans::Plan;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 const FORMAT: u32 = 1;
 
@@ -30,16 +31,20 @@ fn read(run: &RunFolder) -> Option<TestedRecord> {
     read_json(&path(run), "tested", FORMAT).present()
 }
 
-/// Notes the version that a run has tested and copies its files, if it has failed.
+/// Notes the version that a run has tested and copies its files, if it has failed. It was `started` at that time.
 ///
 /// Errors are only logged. Without the record or the copy, `retest` tells the user to measure the old code.
-pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument) {
+pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument, started: SystemTime) {
     if failures(document).is_empty() || is_trial(run) {
         return;
     }
     let Some(directory) = plan.directory() else { return };
     let mut files = TestedFiles::of_plan(plan);
     let record = TestedRecord { tested: FORMAT, version: files.version(), directory };
+    // The user may have fixed the bug while the run went on.
+    if files.have_changed_since(started) {
+        return;
+    }
     if let Err(error) = write_json(&path(run), &record) {
         return tracing::debug!("{error}");
     }
@@ -69,10 +74,10 @@ pub(crate) fn version(run: &RunFolder) -> Option<String> {
     Some(read(run)?.version)
 }
 
-/// Returns the directory in which a replay of `run` finds the old code, if the cache has a copy.
-pub(crate) fn copied_directory(run: &RunFolder) -> Option<PathBuf> {
+/// Returns the place of the old code of `run` in the cache, which may lack it.
+pub(crate) fn copy(run: &RunFolder) -> Option<CodeCopy> {
     let record = read(run)?;
-    CodeCopy::of(&record.version, &record.directory)?.directory()
+    CodeCopy::of(&record.version, &record.directory)
 }
 
 /// Notes the version of a made-up run, which has no files.
@@ -81,4 +86,23 @@ pub(crate) fn keep_version(run: &RunFolder, version: &str) {
     let record =
         TestedRecord { tested: FORMAT, version: version.to_owned(), directory: PathBuf::new() };
     write_json(&path(run), &record).unwrap();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_runs_that_shrink_and_retest_start_are_trials() {
+        let top = tempfile::tempdir().unwrap();
+        records::write_text(&RunFolder::at(top.path()).history(), "").unwrap();
+        for (folder, expected, why) in [
+            ("shrink/run", true, "shrink starts it"),
+            ("retest/time/run", true, "retest starts it"),
+            ("results/run", false, "the user's directory only has a history"),
+            ("ci/retest/run", false, "the user has chosen that name for the results"),
+        ] {
+            assert_eq!(is_trial(&RunFolder::at(&top.path().join(folder))), expected, "{why}");
+        }
+    }
 }

@@ -4,12 +4,13 @@
 //! `jobs` says how many run at a time, for which `throttle` finds out how many the machine bears.
 //! `played` says which runs are alike.
 //! `trials` keeps what each run says about a failure, and `rate` says how many passes show that it has stopped.
-//! `failed_code` notes which files a failed run has tested.
+//! `failed_code` notes which files a failed run has tested, and `copy_trials` holds the trials on a copy of them.
 //! For `shrink` and `retest`, `choice` finds the failure.
 //! For series and nights, `steering` chooses the faults, spellings and settings that a run leaves out.
 
 mod choice;
 mod command;
+mod copy_trials;
 pub(crate) mod failed_code;
 mod jobs;
 mod played;
@@ -21,6 +22,7 @@ mod trials;
 
 pub(crate) use choice::choose_failure;
 pub(crate) use command::RunCommand;
+pub(crate) use copy_trials::CopyTrials;
 pub(crate) use jobs::Jobs;
 pub(crate) use played::{Likeness, Played};
 pub(crate) use pool::{RunEnd, RunPool};

@@ -4,7 +4,7 @@
 //! run or any trial has failed on it. The trials on other versions say nothing about the rate, because they may have
 //! tested a fix.
 
-use super::{FailureRate, Likeness, Played, failed_code};
+use super::{CopyTrials, FailureRate, Likeness, Played, failed_code};
 use crate::exact::TestedFiles;
 use reader::output::terminal::announce;
 use reader::verdicts::VerdictDocument;
@@ -52,8 +52,8 @@ impl KeptTrial {
 #[derive(Clone)]
 pub(crate) struct TrialLog {
     version: String,
-    /// Whether the trials run on a copy of the files, which may lack some that the server needs.
-    is_of_copy: bool,
+    /// Holds back the trials on a copy of the old code.
+    pending: Option<CopyTrials>,
 }
 
 impl TrialLog {
@@ -62,15 +62,15 @@ impl TrialLog {
     }
 
     pub(crate) fn of_version(version: &str) -> Self {
-        Self { version: version.to_owned(), is_of_copy: false }
+        Self { version: version.to_owned(), pending: None }
     }
 
     pub(crate) fn version(&self) -> &str {
         &self.version
     }
 
-    pub(crate) fn of_copy(version: &str) -> Self {
-        Self { is_of_copy: true, ..Self::of_version(version) }
+    pub(crate) fn of_copy(version: &str, pending: &CopyTrials) -> Self {
+        Self { version: version.to_owned(), pending: Some(pending.clone()) }
     }
 
     /// Notes in the folder of the `failed` run what the `trial`, which has `found` these failures, says about
@@ -90,12 +90,14 @@ impl TrialLog {
             }
             Err(_) => std::path::absolute(trial.root()).unwrap_or_default(),
         };
-
-        // A copy that does not have the failure may be incomplete, so its other failures need not be the old code's.
-        let found = if self.is_of_copy && outcome != TrialOutcome::Failed { &[] } else { found };
         let others = found.iter().filter(|other| !other.shares_id(failure));
         let beside = others.map(DistinctFailure::id).collect();
-        write(failed, &KeptTrial { outcome, run, beside, ..self.untested(failure, setup) });
+
+        let trial = KeptTrial { outcome, run, beside, ..self.untested(failure, setup) };
+        match &self.pending {
+            Some(pending) => pending.push(failed, trial),
+            None => write(failed, &trial),
+        }
     }
 
     /// Notes a run that [was overtaken](KeptTrial::is_overtaken).
@@ -140,7 +142,7 @@ fn file(failed: &RunFolder) -> LineFile {
     LineFile::new(path(failed), "trials", FORMAT)
 }
 
-fn write(failed: &RunFolder, trial: &KeptTrial) {
+pub(super) fn write(failed: &RunFolder, trial: &KeptTrial) {
     if let Err(error) = file(failed).append_unmasked(trial) {
         announce(false, "Warning", &format!("cannot write {}: {error}", path(failed).display()));
     }
@@ -186,9 +188,7 @@ impl KeptTrials {
         failure: &DistinctFailure,
         earlier: Vec<KeptTrial>,
     ) -> Self {
-        let mut trials = earlier;
-        trials.extend(read(failed));
-        Self::of(&[failed], failure, trials)
+        Self::of(&[failed], failure, earlier, read(failed))
     }
 
     /// Reads the trials of one failure of several runs, which must not be empty.
@@ -196,20 +196,26 @@ impl KeptTrials {
         let mut trials = Vec::from_iter(failed.iter().flat_map(|run| read(run)));
         // The folders of retests sort by time.
         trials.sort_by(|a, b| a.run.cmp(&b.run));
-        Self::of(failed, failure, trials)
+        Self::of(failed, failure, Vec::new(), trials)
     }
 
-    fn of(failed: &[&RunFolder], failure: &DistinctFailure, mut trials: Vec<KeptTrial>) -> Self {
+    fn of(
+        failed: &[&RunFolder],
+        failure: &DistinctFailure,
+        earlier: Vec<KeptTrial>,
+        mut later: Vec<KeptTrial>,
+    ) -> Self {
+        // The original code is the oldest version, even if its copy was played after a partial fix.
+        let originals =
+            BTreeSet::from_iter(failed.iter().filter_map(|run| failed_code::version(run)));
+        later.sort_by_key(|trial| !originals.contains(&trial.version));
+
+        let mut trials = Vec::from_iter(earlier.into_iter().chain(later));
         trials.retain(|trial| failure.has_id(&trial.failure));
         let replay_count = trials.iter().filter(|trial| trial.setup.is_own_plan()).count();
         let has_schedules = trials
             .iter()
             .any(|trial| !trial.setup.is_own_plan() && !trial.setup.is_like(&Played::kept_state()));
-
-        // The original code is the oldest version, even if its copy was played after a partial fix.
-        let originals =
-            BTreeSet::from_iter(failed.iter().filter_map(|run| failed_code::version(run)));
-        trials.sort_by_key(|trial| !originals.contains(&trial.version));
 
         // A version that never showed the failure may have fixed it, so its trials do not count.
         let with_failure = trials.iter().filter(|trial| trial.outcome == TrialOutcome::Failed);

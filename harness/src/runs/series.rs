@@ -23,7 +23,7 @@ use records::{RunFolder, point_latest};
 use runner::plans::Plan;
 use serde::Serialize;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// How soon a series passes a signal on to its child processes.
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
@@ -252,10 +252,11 @@ impl Series<'_> {
         }
 
         let original = self.original.as_ref();
+        let started = SystemTime::now();
         let FinishedRun { result, folder, plan } =
             execute_adapting(args, &request, &plan, original, &self.screen, self.signals)?;
         self.add(run, &result.verdict, &plan, &folder);
-        failed_code::keep(&plan, &folder, &result.verdict);
+        failed_code::keep(&plan, &folder, &result.verdict, started);
         Ok(result)
     }
 

@@ -15,7 +15,7 @@ use records::values::exit::{Exit, Failure};
 use runner::plans::{Plan, Request};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// The `--count` of the command that looks further. A series mends a wrong guess of the classes to leave out.
 const FURTHER_RUNS: u32 = 8;
@@ -26,6 +26,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     announce(plan, &screen);
     announce_settings(plan, &args.request, args.output.quiet);
     let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
+    let started = SystemTime::now();
     let FinishedRun { result: finished, folder, plan } =
         execute_adapting(args, &args.request, plan, original.as_ref(), &screen, signals)?;
     let plan = &plan;
@@ -42,7 +43,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
         text
     };
     let exit = terminal::print(&text, finished.exit);
-    failed_code::keep(plan, &folder, &finished.verdict);
+    failed_code::keep(plan, &folder, &finished.verdict, started);
     Ok(exit)
 }
 

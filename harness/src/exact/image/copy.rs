@@ -1,21 +1,34 @@
 //! Keeps a copy of the files that a failed run has tested, so that `retest` can still run the old code after a fix.
 //!
 //! The copy is a checkout that has only these files. A replay that is started in it finds them as in any other checkout.
-//! It has no links to the other files of the real checkout, because old code must not write there.
+//!
+//! A server may also read files that nothing names. Without them it may fail more often than it did, so the copy must
+//! notice that. It cannot link to those files, because old code must not write into the real checkout. Instead it has a
+//! *placeholder* for each entry that it leaves out: a link to nothing, whose time of access shows if it was followed.
 
 use super::cache::{self, CODE};
 use super::tested::TestedFiles;
+use super::{Entry, FILE_TIME};
 use crate::exact::record::digest;
 use faults::disk::Confined;
+use nix::fcntl::AT_FDCWD;
+use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::sys::time::TimeSpec;
+use records::RunFolder;
 use std::ffi::OsStr;
-use std::fs::Permissions;
+use std::fs::{self, Metadata, Permissions};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The largest copy. It leaves room for another in the cache.
 const MAX_BYTES: usize = 512 << 20;
+/// The most entries of a folder that get a placeholder.
+const MAX_PLACEHOLDERS: usize = 4_096;
+/// The target of a placeholder. Nothing can be read or created there.
+const NOWHERE: &str = "/dev/null/not-copied";
 
 /// The place of one version of the files in the cache.
 pub(crate) struct CodeCopy {
@@ -42,6 +55,17 @@ impl CodeCopy {
         self.root.join(relative(&self.directory)).canonicalize().ok()
     }
 
+    /// Returns a file or folder of the real checkout that a program has looked for in the copy.
+    pub(crate) fn missed_path(&self) -> Option<PathBuf> {
+        let entries = Confined::entry(&self.root).walk().ok()?;
+        // Reading a link would change its time of access too, so a placeholder is known by its time of modification.
+        let is_followed =
+            |about: &Metadata| about.is_symlink() && about.mtime() == 0 && about.atime() != 0;
+        let mut missed =
+            entries.into_iter().filter(|(_, about)| about.as_ref().is_ok_and(is_followed));
+        missed.next().map(|(path, _)| Path::new("/").join(path))
+    }
+
     /// Copies those of the `files` that are in the checkout, unless there are none or they are too large.
     ///
     /// Nothing is synced, because a copy is only used if it still has the hash of its version.
@@ -62,7 +86,14 @@ impl CodeCopy {
             if let Some(git_root) = git_root {
                 place(&git_root.join(".git")).create_folder()?;
             }
-            entries.iter().try_for_each(|(path, entry)| write_entry(&place(path), entry))
+            entries.iter().try_for_each(|(path, entry)| write_entry(&place(path), entry))?;
+
+            let folders =
+                entries.iter().filter(|(_, entry)| entry.mode & libc::S_IFMT == libc::S_IFDIR);
+            for (folder, _) in folders {
+                add_placeholders(folder, &place(folder).path())?;
+            }
+            Ok(())
         })
     }
 }
@@ -71,14 +102,33 @@ fn relative(path: &Path) -> &Path {
     path.strip_prefix("/").unwrap_or(path)
 }
 
-fn write_entry(place: &Confined, entry: &super::Entry) -> io::Result<()> {
+fn write_entry(place: &Confined, entry: &Entry) -> io::Result<()> {
     match entry.mode & libc::S_IFMT {
         libc::S_IFDIR => place.create_folder().map(drop),
         libc::S_IFLNK => symlink(OsStr::from_bytes(&entry.content), place.path()),
         _ => {
             let mut file = place.create()?;
             file.set_permissions(Permissions::from_mode(entry.mode & 0o777))?;
-            file.write_all(&entry.content)
+            file.write_all(&entry.content)?;
+            // A start that runs `make` must not take the old sources for newer than the user's build.
+            file.set_modified(UNIX_EPOCH + Duration::from_secs(FILE_TIME.into()))
         }
     }
+}
+
+/// Gives the `copied` folder a placeholder for each entry of the `real` one that it lacks.
+fn add_placeholders(real: &Path, copied: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(real).into_iter().flatten().flatten().take(MAX_PLACEHOLDERS) {
+        let placeholder = copied.join(entry.file_name());
+        // Python looks for its compiled modules, but does not need them.
+        let is_output = entry.file_name() == "__pycache__" || RunFolder::is_run(&entry.path());
+        if is_output || placeholder.symlink_metadata().is_ok() {
+            continue;
+        }
+
+        symlink(NOWHERE, &placeholder)?;
+        let never = TimeSpec::new(0, 0);
+        utimensat(AT_FDCWD, &placeholder, &never, &never, UtimensatFlags::NoFollowSymlink)?;
+    }
+    Ok(())
 }

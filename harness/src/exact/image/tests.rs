@@ -2,8 +2,10 @@
 
 use super::needs::{Needs, on_path};
 use super::*;
+use records::values::seed::Seed;
+use runner::plans::{Plan, Request};
 use std::fs::File;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::time::{Duration, SystemTime};
 
 struct Project {
@@ -200,5 +202,29 @@ fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
         "contents, links and permissions are the old ones"
     );
     assert!(copied.join("../.git").exists(), "a replay finds the top of the checkout");
+    assert_eq!(copy.missed_path(), None, "the harness itself reads only the copied files");
+
     assert!(!copied.join("notes").exists(), "other files are not copied");
+    let has_access_times = copied.join("notes").symlink_metadata().unwrap().atime() != 0;
+    assert_eq!(copy.missed_path(), has_access_times.then(|| directory.join("notes")));
+}
+
+#[test]
+fn a_file_that_is_written_during_a_run_has_changed() {
+    let project = Project::with(&[("my.toml", "start = ['{here}/node']"), ("node", "old")]);
+    let files = tested::TestedFiles { needs: project.needs(), versions: [].into() };
+    // A build may give the new file an old time.
+    project.set_time("node", 1);
+
+    let minute = Duration::from_secs(60);
+    assert!(files.have_changed_since(SystemTime::now() - minute));
+    assert!(!files.have_changed_since(SystemTime::now() + minute));
+}
+
+#[test]
+fn the_version_of_the_reference_cluster_depends_on_the_harness() {
+    let plan = Plan::resolve(&Request::default(), Seed(1)).unwrap();
+    let size = fs::metadata(std::env::current_exe().unwrap()).unwrap().len().to_string();
+    let versions = tested::TestedFiles::of_plan(&plan).versions;
+    assert!(versions.iter().any(|version| version.starts_with(&size)), "{versions:?}");
 }

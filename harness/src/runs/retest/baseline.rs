@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
 const MARGIN_FACTOR: f64 = 1.5;
-pub(super) const MARGIN: Duration = Duration::from_secs(3);
+const MARGIN: Duration = Duration::from_secs(3);
 /// A crash state fails only some time after it was taken, when servers have started on it and on its controls.
 const CRASH_STATE_MARGIN: Duration = Duration::from_secs(8);
 
@@ -143,9 +143,13 @@ pub(super) fn planned_time(run: &RunFolder) -> Duration {
 
 /// Returns how long the clients of a replay must work to come well beyond the failure of the example.
 pub(super) fn time_to_outlast(sought: &SoughtFailure) -> Option<Duration> {
-    let margin = if sought.failure.is_of_crash_state() { CRASH_STATE_MARGIN } else { MARGIN };
-    let time = sought.due()?.mul_f64(MARGIN_FACTOR) + margin;
-    Some(Duration::from_secs(time.as_secs()))
+    Some(with_margin(sought.due()?.mul_f64(MARGIN_FACTOR), &sought.failure))
+}
+
+/// Returns how long clients must work, in whole seconds, for a `failure` to show that has its first sign at `time`.
+pub(super) fn with_margin(time: Duration, failure: &DistinctFailure) -> Duration {
+    let margin = if failure.is_of_crash_state() { CRASH_STATE_MARGIN } else { MARGIN };
+    Duration::from_secs((time + margin).as_secs())
 }
 
 /// Returns whether a replay of `run` ends sooner with this `limit`. An exact run cannot have one.

@@ -14,6 +14,8 @@ const MIN_PASSES: usize = 6;
 pub(super) const ORIGINAL_RUNS: usize = 2;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
+/// How many runs it takes to measure the old code and then to show a fix, if two of three replays fail.
+const MEASURED_FIX_RUNS: usize = 16;
 /// By how many the runs that say nothing may outnumber the others.
 pub(super) const MAX_WASTED: usize = 3;
 
@@ -83,9 +85,7 @@ impl RunCounts {
     /// Returns whether a further replay of code with the failure, beside those that are `running`, would make a fix
     /// cheaper to show.
     pub(super) fn wants_measurement(&self, running: usize) -> bool {
-        // At best, a few replays all fail, and a fix then takes the fewest passes.
-        let least_cost = FailureRate::ENOUGH_FAILURES + MIN_PASSES;
-        let is_cheap = self.needed_passes().is_some_and(|passes| passes <= least_cost);
+        let is_cheap = self.needed_passes().is_some_and(|passes| passes <= MEASURED_FIX_RUNS);
         if is_cheap || self.undecided >= self.now().runs + MAX_WASTED {
             return false;
         }
@@ -114,7 +114,8 @@ impl RunCounts {
             // This version needs a rate of its own, because a partial fix may have lowered it.
             let all_failures = self.before.failures + self.failures;
             let lacks_rate = !self.now().is_known() || all_failures < FailureRate::ENOUGH_FAILURES;
-            return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
+            let has_runs_left = runs + running < self.count.unwrap_or(MAX_RUNS);
+            return has_runs_left && (lacks_rate || self.wants_measurement(running));
         }
         runs + running < self.planned_passes()
     }

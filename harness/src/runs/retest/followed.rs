@@ -10,7 +10,7 @@
 //!   an id. A replay of another run counts too, but never more often than each of those. The other run may be unable
 //!   to fail, and its passes would then be free.
 
-use super::baseline::{MARGIN, planned_time, time_to_outlast};
+use super::baseline::{planned_time, time_to_outlast, with_margin};
 use super::counts::{MAX_WASTED, RunCounts};
 use super::original::Original;
 use super::result::Doubt;
@@ -184,10 +184,11 @@ impl FollowedFailure {
         let (Some(relevant), Some(original)) = (relevant, &replayed.original) else { return false };
         result.watch_for_successor(reach.failures());
 
-        // A replay that was cut for another failure may end before this one was due in some run.
+        // A replay that was cut for another failure may end before this one was due in some run. Its pass does not
+        // count, so its failure must not raise the rate either. It is kept only to mark a new version as failing.
         let needed_time = self.time_to_outlast.unwrap_or(Duration::MAX);
         let is_too_short = replay.work_limit.is_some_and(|limit| limit < needed_time);
-        if is_too_short && outcome != TrialOutcome::Failed {
+        if is_too_short && (outcome != TrialOutcome::Failed || self.has_same_files) {
             return false;
         }
         if outcome == TrialOutcome::Passed
@@ -305,13 +306,15 @@ impl RelevantRun {
     /// Returns how long a replay of the run in `folder` must work. The rate counts the failures of earlier replays
     /// however late they showed, so it must come beyond those too.
     fn time_to_outlast(&self, folder: &RunFolder) -> Option<Duration> {
-        let own = time_to_outlast(&self.sought)?;
+        let mut needed = time_to_outlast(&self.sought)?;
         let failure = &self.sought.failure;
         let replays = KeptTrials::read(folder, failure, Vec::new()).of_retests();
-        let Some(slowest) = replays.slowest(&Played::default()) else { return Some(own) };
-        let shown = failure.among(&judging::read_failures(&slowest))?.time?;
-        let whole_seconds = Duration::from_nanos(shown.0).as_secs();
-        Some(own.max(Duration::from_secs(whole_seconds) + MARGIN))
+        for replay in replays.failed_runs(&Played::default()) {
+            // If the folder of a replay is gone, its failure may have come at the very end.
+            let shown = failure.among(&judging::read_failures(&replay))?.time?;
+            needed = needed.max(with_margin(Duration::from_nanos(shown.0), failure));
+        }
+        Some(needed)
     }
 
     fn expected_passes(&self, runs: &[ReplayedRun]) -> usize {

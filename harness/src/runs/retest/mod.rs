@@ -37,7 +37,7 @@ pub(crate) use result::RetestResult;
 #[cfg(test)]
 pub(crate) use {result::Status, run::RunRetest, series::SeriesRetest};
 
-use crate::batch::TrialLog;
+use crate::batch::{CopyTrials, TrialLog};
 use reader::verdicts::VerdictDocument;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -107,9 +107,9 @@ impl RetestSettings {
         }
     }
 
-    /// Returns the settings for a copy of the old code, which has this `version`.
-    pub(crate) fn for_old_code(&self, version: &str) -> Self {
-        let log = TrialLog::of_copy(version);
+    /// Returns the settings for a copy of the old code, which has this `version`. Its trials go into `pending`.
+    pub(crate) fn for_old_code(&self, version: &str, pending: &CopyTrials) -> Self {
+        let log = TrialLog::of_copy(version, pending);
         Self { log, logs_of_runs: BTreeMap::new(), is_of_old_code: true, ..self.clone() }
     }
 

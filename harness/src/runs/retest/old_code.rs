@@ -2,18 +2,20 @@
 //!
 //! A failure that showed once or twice has no rate that a few passes could refute. Replays of its runs mostly fail again,
 //! and they are as like the replays of the new code as runs can be. They are kept in `trials.jsonl`, so the old code is
-//! measured only once. All of it is played before the new code, because both may build into the same absolute path.
+//! measured only once. They never run beside replays of the new code, because both may write to the same absolute path.
 
-use super::RetestSettings;
 use super::player::{Player, plan_in};
 use super::run::RunRetest;
 use super::series::SeriesRetest;
-use crate::batch::{TrialLog, failed_code};
+use super::{Retest, RetestSettings};
+use crate::batch::{CopyTrials, TrialLog, failed_code};
+use crate::exact::CodeCopy;
 use crate::nights::series::PastRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::DistinctFailure;
 use records::RunFolder;
 use records::values::exit::Failure;
+use runner::plans::Plan;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -32,8 +34,8 @@ pub(super) fn measure_run(
     let Some(version) = old_code.add(folder, settings) else { return Ok(()) };
 
     announce_measuring(&[wanted.id()]);
-    let mut retest = RunRetest::of_own_plan(folder, all, wanted, &settings.for_old_code(&version));
-    old_code.player.play(&mut retest, folder)
+    let old_settings = settings.for_old_code(&version, &old_code.trials);
+    old_code.measure(&mut RunRetest::of_own_plan(folder, all, wanted, &old_settings), folder)
 }
 
 /// Measures the `wanted` failure of the `runs`, or else all their failures, unless a fix is already cheap to show.
@@ -49,12 +51,12 @@ pub(super) fn measure_series(
     }
 
     let mut old_code = OldCode::new(player);
-    let mut old_settings = settings.for_old_code("");
+    let mut old_settings = settings.for_old_code("", &old_code.trials);
     let mut first = None;
     for PastRun { folder, .. } in runs.iter().filter(|run| settings.can_replay(run)) {
         match old_code.add(folder, settings) {
             Some(version) => {
-                let log = TrialLog::of_copy(&version);
+                let log = TrialLog::of_copy(&version, &old_code.trials);
                 old_settings.logs_of_runs.insert(folder.root().to_owned(), log);
                 first.get_or_insert(folder);
             }
@@ -64,7 +66,7 @@ pub(super) fn measure_series(
     let Some(first) = first else { return Ok(()) };
 
     announce_measuring(&unmeasured);
-    old_code.player.play(&mut SeriesRetest::new(runs.to_vec(), wanted, &old_settings), first)
+    old_code.measure(&mut SeriesRetest::new(runs.to_vec(), wanted, &old_settings), first)
 }
 
 fn announce_measuring(ids: &[String]) {
@@ -75,13 +77,18 @@ fn announce_measuring(ids: &[String]) {
 /// The copies of the old code that one retest uses.
 struct OldCode {
     player: Player,
-    /// The version that a replay in each directory would test.
-    versions: BTreeMap<PathBuf, String>,
+    trials: CopyTrials,
+    /// Each copy that was looked at, by its directory, with its version if it can be used.
+    copies: BTreeMap<PathBuf, Option<(CodeCopy, String)>>,
 }
 
 impl OldCode {
     fn new(current: &Player) -> Self {
-        Self { player: current.for_old_code(), versions: BTreeMap::new() }
+        Self {
+            player: current.for_old_code(),
+            trials: CopyTrials::default(),
+            copies: BTreeMap::new(),
+        }
     }
 
     /// Finds the old code of `run`, and returns its version. `None` if it has no usable copy, or is the current code.
@@ -90,17 +97,59 @@ impl OldCode {
         if version == current.log_of(run).version() {
             return None;
         }
-        let directory = failed_code::copied_directory(run)?;
+        let copy = failed_code::copy(run)?;
+        let directory = copy.directory()?;
         let is_quiet = true;
-        let plan = plan_in(&directory, run, is_quiet).ok()?;
+        let plan = plan_in(&directory, run, is_quiet);
 
-        // An absolute path or a program on the PATH leads out of the copy, and may lead to the new code.
-        let found = self.versions.entry(directory.clone());
-        let found = found.or_insert_with(|| TrialLog::new(&plan).version().to_owned());
-        if *found != version {
+        let usable = self.copies.entry(directory.clone()).or_insert_with(|| {
+            if let Some(flaw) = flaw(&copy, plan.as_ref(), &version) {
+                warn(&flaw);
+                return None;
+            }
+            Some((copy, version.clone()))
+        });
+        if usable.is_none() {
             return None;
         }
-        self.player.add_copy(run, directory, plan);
+        self.player.add_copy(run, directory, plan.ok()?);
         Some(version)
     }
+
+    /// Plays the replays, and keeps those that count.
+    fn measure(&mut self, retest: &mut dyn Retest, first: &RunFolder) -> Result<(), Failure> {
+        self.player.play(retest, first)?;
+        for (copy, version) in self.copies.values().flatten() {
+            if let Some(flaw) = missed_file(copy) {
+                warn(&flaw);
+                self.trials.discard(version);
+            }
+        }
+
+        if !self.player.is_interrupted() {
+            self.trials.commit();
+        }
+        Ok(())
+    }
+}
+
+/// Says why a replay with this `plan` would not test the old code, which has this `version`.
+fn flaw(copy: &CodeCopy, plan: Result<&Plan, &Failure>, version: &str) -> Option<String> {
+    match plan {
+        Err(failure) => missed_file(copy).or(Some(failure.message.clone())),
+        // An absolute path or a program on the PATH leads out of the copy, and may lead to the new code.
+        Ok(plan) if TrialLog::new(plan).version() != version => {
+            Some("files or variables outside the copy have changed".to_owned())
+        }
+        Ok(_) => missed_file(copy),
+    }
+}
+
+fn missed_file(copy: &CodeCopy) -> Option<String> {
+    let path = copy.missed_path()?;
+    Some(format!("the copy lacks {}, which the system file does not name", path.display()))
+}
+
+fn warn(flaw: &str) {
+    announce(false, "Warning", &format!("the old code cannot be measured: {flaw}"));
 }

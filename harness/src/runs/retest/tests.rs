@@ -4,7 +4,7 @@ use super::Status::{AlsoFound, Fixed, NotFixed, Unknown};
 use super::counts::StateCounts;
 use super::result::Doubt;
 use super::*;
-use crate::batch::{FailureRate, SeriesTrials, failed_code};
+use crate::batch::{CopyTrials, FailureRate, SeriesTrials, failed_code};
 use faults::Random;
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use reader::verdicts::{Check, OutcomeCounts, Verdict};
@@ -12,6 +12,9 @@ use records::values::seed::Seed;
 use runner::plans::{Plan, Request};
 use std::sync::LazyLock;
 use tempfile::TempDir;
+
+/// The folders of the old code's replays sort after those of other retests.
+const FIRST_OLD_REPLAY: usize = 1_000;
 
 static PLAN: LazyLock<Plan> =
     LazyLock::new(|| Plan::resolve(&Request::default(), Seed(1)).unwrap());
@@ -78,13 +81,15 @@ impl Series {
         SeriesRetest::new(self.runs.clone(), None, &RetestSettings::of_version(version))
     }
 
-    fn measurement(&self) -> SeriesRetest {
-        SeriesRetest::new(self.runs.clone(), None, &old_code())
+    /// Measures the old code, and returns how many replays that took. `words` is as for [`play`].
+    fn measure(&self, words: impl FnMut(usize, usize) -> &'static str) -> usize {
+        let trials = CopyTrials::default();
+        let settings = RetestSettings::of_version("new").for_old_code("old", &trials);
+        let mut measurement = SeriesRetest::new(self.runs.clone(), None, &settings);
+        let played = play_from(FIRST_OLD_REPLAY, &mut measurement, words);
+        trials.commit();
+        played
     }
-}
-
-fn old_code() -> RetestSettings {
-    RetestSettings::of_version("new").for_old_code("old")
 }
 
 /// Plays a retest in no time. `words` gets the number of the original and that of the replay. Returns how many it played.
@@ -242,7 +247,7 @@ fn the_old_code_is_played_until_its_rate_is_known_or_useless() {
     ];
     for (runs, code, replays, expected, why) in rows {
         let series = Series::of(runs);
-        assert_eq!(play(&mut series.measurement(), code), replays, "{why}");
+        assert_eq!(series.measure(code), replays, "{why}");
 
         let mut retest = series.retest("new");
         play(&mut retest, |_, _| "");
@@ -254,19 +259,35 @@ fn the_old_code_is_played_until_its_rate_is_known_or_useless() {
 fn the_old_code_is_measured_once() {
     for words in ["a", ""] {
         let series = Series::of("a, , , ");
-        play(&mut series.measurement(), |_, _| words);
-        assert_eq!(play(&mut series.measurement(), |_, _| words), 0, "with `{words}`");
+        series.measure(|_, _| words);
+        assert_eq!(series.measure(|_, _| words), 0, "with `{words}`");
     }
 }
 
 #[test]
-fn a_crash_of_an_incomplete_copy_does_not_excuse_that_crash_in_the_new_code() {
-    let series = Series::of("a, , , ");
-    play(&mut series.measurement(), |_, replay| if replay == 0 { "b" } else { "a" });
+fn a_copy_that_never_has_the_failure_says_nothing_about_the_old_code() {
+    let series = Series::of("a, a, , ");
+    // The copy has run the new code, in which the crash has another message.
+    series.measure(|_, replay| if replay == 0 { "b" } else { "" });
 
     let mut retest = series.retest("new");
+    let before = retest.results()[0].counts.before;
+    assert_eq!(before, FailureRate { failures: 2, runs: 4 }, "its passes do not lower the rate");
     play(&mut retest, |_, replay| if replay == 0 { "b" } else { "" });
-    assert_eq!(statuses(&retest), [Unknown, AlsoFound]);
+    assert_eq!(statuses(&retest), [Unknown, AlsoFound], "its crash is not known to be another");
+}
+
+#[test]
+fn a_replay_that_is_too_short_for_a_failure_does_not_raise_its_rate() {
+    let series = Series::of("a, , , ");
+    let mut retest = series.retest("old");
+    let replay = retest.next(Duration::ZERO).unwrap();
+    let cut = Replay { work_limit: Some(Duration::from_secs(1)), ..replay };
+    retest.add(&cut, &RunFolder::at(&cut.retested.retests().join("0")), &document("a"));
+
+    assert_eq!(statuses(&retest), [NotFixed]);
+    let before = series.retest("new").results()[0].counts.before;
+    assert_eq!(before, FailureRate { failures: 1, runs: 4 }, "its pass would not have counted");
 }
 
 #[test]
@@ -274,8 +295,7 @@ fn the_old_code_does_not_hide_the_rate_of_a_partial_fix() {
     let series = Series::of("a, , , ");
     play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
     // These replays are the last in the file, but their version is the older one.
-    let mut measurement = series.measurement();
-    play_from(100, &mut measurement, |_, _| "a");
+    series.measure(|_, _| "a");
 
     let latest = series.retest("new").results()[0].counts.latest;
     assert_eq!(latest, FailureRate { failures: 1, runs: 6 });
@@ -291,8 +311,13 @@ fn a_run_without_a_series_knows_its_old_code() {
         |version| RunRetest::new(failed, &all, &all[0], &RetestSettings::of_version(version));
     assert_eq!(retest_of("old").results()[0].doubt, Some(Doubt::SameFiles), "no trial says so");
 
-    let mut measurement = RunRetest::of_own_plan(failed, &all, &all[0], &old_code());
+    let trials = CopyTrials::default();
+    let settings = RetestSettings::of_version("new").for_old_code("old", &trials);
+    let mut measurement = RunRetest::of_own_plan(failed, &all, &all[0], &settings);
     assert_eq!(play(&mut measurement, |_, _| "a"), 4);
+    assert!(!retest_of("new").counts().can_show_fix(), "an unfinished measurement does not count");
+
+    trials.commit();
     let mut retest = retest_of("new");
     assert_eq!((play(&mut retest, |_, _| ""), retest.exit()), (6, Exit::Valid));
 }
@@ -336,7 +361,7 @@ fn luck_rarely_fixes_a_failure_of_a_series() {
             let mut words = |run: usize| if random.chance(chances[run]) { "a" } else { "" };
             let series = Series::of(&Vec::from_iter((0..16).map(&mut words)).join(","));
             if has_copy {
-                play(&mut series.measurement(), |run, _| words(run));
+                series.measure(|run, _| words(run));
             }
 
             let mut retest = series.retest("new");

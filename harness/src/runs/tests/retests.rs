@@ -3,7 +3,7 @@
 use super::laboratory::{Experiment, Laboratory};
 use super::store::Code;
 use super::{Combination, Command, Outcome};
-use crate::batch::SeriesTrials;
+use crate::batch::{CopyTrials, SeriesTrials};
 use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
 use faults::disk::Confined;
 use reader::verdicts::failures::{DistinctFailure, failures};
@@ -20,10 +20,13 @@ const FIRST_OLD_REPLAY: u64 = 1_000;
 pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
     let series = series(&combination.code(), laboratory);
     let settings = RetestSettings::of_version("edited");
+    let trials = CopyTrials::default();
     if combination.has_copy
-        && let Some(mut measurement) = retest(combination, &series, &settings.for_old_code("old"))
+        && let Some(mut measurement) =
+            retest(combination, &series, &settings.for_old_code("old", &trials))
     {
         play(measurement.as_mut(), &combination.code(), FIRST_OLD_REPLAY, laboratory);
+        trials.commit();
     }
     let Some(mut retest) = retest(combination, &series, &settings) else {
         return Outcome::NotFound;
