@@ -236,6 +236,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/args/reference.rs",
     "harness/src/exact/channel.rs",
     "harness/src/exact/image/cache.rs",
+    "harness/src/exact/image/copy.rs",
     "harness/src/scaffold/mod.rs",
 ];
 
