@@ -43,7 +43,7 @@ pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument, sta
     let record = TestedRecord { tested: FORMAT, version: files.version(), directory };
     // The user may have fixed the bug while the run went on.
     if files.have_changed_since(started) {
-        return;
+        return tracing::debug!("the tested files have changed during the run, and are not copied");
     }
     if let Err(error) = write_json(&path(run), &record) {
         return tracing::debug!("{error}");

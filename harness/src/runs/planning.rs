@@ -80,7 +80,10 @@ pub(super) fn replay_plan(
         .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
     drop(progress);
 
-    terminal::announce(args.output.quiet, "Testing", &masked(&tested_files(&plan)));
+    // The list tries each word of a command as a path. In a copy of the old code, that would look like a missing file.
+    if !args.output.quiet {
+        terminal::announce(false, "Testing", &masked(&tested_files(&plan)));
+    }
     Ok(plan)
 }
 

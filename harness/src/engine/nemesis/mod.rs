@@ -108,11 +108,11 @@ struct HookState {
 impl NemesisHooks {
     pub(super) fn new(
         recorder: Arc<Recorder>,
-        journal: Arc<Journal>,
+        journal: &Arc<Journal>,
         kinds: Vec<KindView>,
         groups: Arc<dyn Groups>,
         receipts: JsonLines,
-        sink: Arc<dyn Sink>,
+        sink: &Arc<dyn Sink>,
         work: Duration,
     ) -> Self {
         let receipts = Arc::new(receipts);
@@ -122,12 +122,12 @@ impl NemesisHooks {
         let activity = watch::Sender::default();
         Self {
             recorder,
-            journal,
+            journal: Arc::clone(journal),
             view,
             kinds,
             groups,
             receipts,
-            sink,
+            sink: Arc::clone(sink),
             activity,
             work,
             healed,
@@ -559,12 +559,12 @@ impl RunObserver for NemesisHooks {
         }
     }
 
-    /// Records the receipt of a fault that has ended, and announces the heal, which starts an audit. A run with
-    /// rounds announces at most one heal in each [`ANNOUNCEMENT_PAUSE`].
     fn observe(&self, what: Observed) {
         self.journal.record(what);
     }
 
+    /// Records the receipt of a fault that has ended, and announces the heal, which starts an audit. A run with
+    /// rounds announces at most one heal in each [`ANNOUNCEMENT_PAUSE`].
     fn receipt(&self, receipt: &Receipt) {
         self.end(receipt);
         let mut receipt = receipt.clone();

@@ -110,16 +110,8 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
 
     let groups = groups(plan, &deployment, folder, &view, &recorder)?;
     let kinds = observer.kinds.clone();
-    let events = Arc::clone(&sink);
-    let nemesis_hooks = NemesisHooks::new(
-        recorder,
-        Arc::clone(&journal),
-        kinds,
-        groups,
-        receipts,
-        events,
-        plan.time,
-    );
+    let nemesis_hooks =
+        NemesisHooks::new(recorder, &journal, kinds, groups, receipts, &sink, plan.time);
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
 
     let run = RunContext {

@@ -31,6 +31,7 @@ const MAX_PLACEHOLDERS: usize = 4_096;
 const NOWHERE: &str = "/dev/null/not-copied";
 
 /// The place of one version of the files in the cache.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CodeCopy {
     /// Has the files under their absolute paths.
     root: PathBuf,
@@ -57,13 +58,25 @@ impl CodeCopy {
 
     /// Returns a file or folder of the real checkout that a program has looked for in the copy.
     pub(crate) fn missed_path(&self) -> Option<PathBuf> {
-        let entries = Confined::entry(&self.root).walk().ok()?;
+        let mut placeholders = self.placeholders().into_iter();
+        let (path, _) = placeholders.find(|(_, about)| about.atime() != 0)?;
+        Some(Path::new("/").join(path))
+    }
+
+    /// Forgets which placeholders were followed. The search for tested files follows some, because it tries words as paths.
+    pub(crate) fn reset_placeholders(&self) {
+        for (path, _) in self.placeholders() {
+            // A placeholder that stays marked only keeps the copy from being used.
+            let _ = mark_unused(&self.root.join(path));
+        }
+    }
+
+    /// Returns the placeholders, with paths below the root.
+    fn placeholders(&self) -> Vec<(PathBuf, Metadata)> {
+        let entries = Confined::entry(&self.root).walk().unwrap_or_default().into_iter();
+        let entries = entries.filter_map(|(path, about)| Some((path, about.ok()?)));
         // Reading a link would change its time of access too, so a placeholder is known by its time of modification.
-        let is_followed =
-            |about: &Metadata| about.is_symlink() && about.mtime() == 0 && about.atime() != 0;
-        let mut missed =
-            entries.into_iter().filter(|(_, about)| about.as_ref().is_ok_and(is_followed));
-        missed.next().map(|(path, _)| Path::new("/").join(path))
+        entries.filter(|(_, about)| about.is_symlink() && about.mtime() == 0).collect()
     }
 
     /// Copies those of the `files` that are in the checkout, unless there are none or they are too large.
@@ -127,8 +140,12 @@ fn add_placeholders(real: &Path, copied: &Path) -> io::Result<()> {
         }
 
         symlink(NOWHERE, &placeholder)?;
-        let never = TimeSpec::new(0, 0);
-        utimensat(AT_FDCWD, &placeholder, &never, &never, UtimensatFlags::NoFollowSymlink)?;
+        mark_unused(&placeholder)?;
     }
     Ok(())
+}
+
+fn mark_unused(placeholder: &Path) -> nix::Result<()> {
+    let never = TimeSpec::new(0, 0);
+    utimensat(AT_FDCWD, placeholder, &never, &never, UtimensatFlags::NoFollowSymlink)
 }

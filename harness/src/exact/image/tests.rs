@@ -202,11 +202,13 @@ fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
         "contents, links and permissions are the old ones"
     );
     assert!(copied.join("../.git").exists(), "a replay finds the top of the checkout");
-    assert_eq!(copy.missed_path(), None, "the harness itself reads only the copied files");
+    assert_eq!(copy.missed_path(), None, "nothing has looked for another file");
 
     assert!(!copied.join("notes").exists(), "other files are not copied");
     let has_access_times = copied.join("notes").symlink_metadata().unwrap().atime() != 0;
     assert_eq!(copy.missed_path(), has_access_times.then(|| directory.join("notes")));
+    copy.reset_placeholders();
+    assert_eq!(copy.missed_path(), None);
 }
 
 #[test]

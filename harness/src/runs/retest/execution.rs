@@ -2,6 +2,7 @@
 
 use super::baseline::Evidence;
 use super::player::{PlaySettings, Player};
+use super::result::Doubt;
 use super::run::RunRetest;
 use super::series::{SeriesRetest, distinct_failures};
 use super::states::try_states;
@@ -37,7 +38,9 @@ pub(crate) fn retest_run(
     let mut retest = RunRetest::new(folder, all, wanted, &settings);
     let measuring = || Evidence::read(folder, all, wanted).measuring_command(all.len() == 1);
     announce(false, "Looking for", &format!("{}, with {}", wanted.id(), retest.describe()));
-    if !retest.counts().can_show_fix() {
+    // A retest of unchanged files is the measurement that the warning would ask for.
+    let has_same_files = retest.results()[0].doubt == Some(Doubt::SameFiles);
+    if !retest.counts().can_show_fix() && !has_same_files {
         let remedy = summary::remedy(retest.counts(), &measuring());
         announce(false, "Warning", &format!("FIXED is out of reach: {remedy}"));
     }

@@ -115,7 +115,11 @@ impl FollowedFailure {
         let own = relevant_runs.iter().filter(|relevant| relevant.has_failure);
         let folders = Vec::from_iter(own.clone().map(|relevant| &runs[relevant.run].folder));
         let trials = KeptTrials::read_all(&folders, failure);
-        let has_same_files = folders.iter().any(|run| trials.has_failed_on(settings.log_of(run)));
+        // The fix of another bug may have taken the trigger from these runs, but not from the others.
+        let all_folders = Vec::from_iter(of_system().map(|(_, run)| &run.folder));
+        let all_trials = KeptTrials::read_all(&all_folders, failure);
+        let has_same_files =
+            folders.iter().any(|run| all_trials.has_failed_on(settings.log_of(run)));
         sought.known_ids.extend(trials.other_ids());
         let retests = trials.of_retests();
         let of_replays = retests.rate(&Played::default());
@@ -240,14 +244,16 @@ impl FollowedFailure {
 
     /// Returns whether it is the turn of the run at `position` to test for this failure.
     pub(super) fn wants(&self, position: usize, runs: &[ReplayedRun]) -> bool {
-        let Some(relevant) = self.own().find(|relevant| relevant.run == position) else {
+        let relevant = self.relevant_runs.iter().find(|relevant| relevant.run == position);
+        let Some(relevant) = relevant.filter(|relevant| !relevant.is_given_up(runs)) else {
             return false;
         };
-        if relevant.is_given_up(runs) {
-            return false;
-        }
 
         let counts = &self.result.counts;
+        if !relevant.has_failure {
+            // Another bug may have hidden the failure in this run, so it gets one replay.
+            return runs[position].started == 0 && counts.failures == 0 && !counts.is_of_old_code;
+        }
         if counts.failures > 0 || counts.is_of_old_code {
             // The answer is known. But code without the fix can give the rate.
             let mut others = self.own().filter(|other| !other.is_given_up(runs));

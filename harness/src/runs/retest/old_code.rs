@@ -14,9 +14,9 @@ use crate::nights::series::PastRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::DistinctFailure;
 use records::RunFolder;
-use records::values::exit::Failure;
+use records::values::exit::{Exit, Failure};
 use runner::plans::Plan;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// Measures the `wanted` one of `all` failures of the run in `folder`, unless a fix is already cheap to show.
@@ -78,8 +78,9 @@ fn announce_measuring(ids: &[String]) {
 struct OldCode {
     player: Player,
     trials: CopyTrials,
-    /// Each copy that was looked at, by its directory, with its version if it can be used.
-    copies: BTreeMap<PathBuf, Option<(CodeCopy, String)>>,
+    /// The copies in use, each with its version.
+    copies: BTreeMap<CodeCopy, String>,
+    unusable: BTreeSet<CodeCopy>,
 }
 
 impl OldCode {
@@ -88,6 +89,7 @@ impl OldCode {
             player: current.for_old_code(),
             trials: CopyTrials::default(),
             copies: BTreeMap::new(),
+            unusable: BTreeSet::new(),
         }
     }
 
@@ -98,51 +100,66 @@ impl OldCode {
             return None;
         }
         let copy = failed_code::copy(run)?;
-        let directory = copy.directory()?;
-        let is_quiet = true;
-        let plan = plan_in(&directory, run, is_quiet);
-
-        let usable = self.copies.entry(directory.clone()).or_insert_with(|| {
-            if let Some(flaw) = flaw(&copy, plan.as_ref(), &version) {
-                warn(&flaw);
-                return None;
-            }
-            Some((copy, version.clone()))
-        });
-        if usable.is_none() {
+        if self.unusable.contains(&copy) {
             return None;
         }
-        self.player.add_copy(run, directory, plan.ok()?);
-        Some(version)
+
+        let unchecked_version = (!self.copies.contains_key(&copy)).then_some(&version);
+        match checked_plan(run, &copy, unchecked_version) {
+            Ok((directory, plan)) => {
+                self.player.add_copy(run, directory, plan);
+                self.copies.insert(copy, version.clone());
+                Some(version)
+            }
+            Err(flaw) => {
+                warn(&flaw);
+                self.unusable.insert(copy);
+                None
+            }
+        }
     }
 
     /// Plays the replays, and keeps those that count.
     fn measure(&mut self, retest: &mut dyn Retest, first: &RunFolder) -> Result<(), Failure> {
         self.player.play(retest, first)?;
-        for (copy, version) in self.copies.values().flatten() {
+        for (copy, version) in &self.copies {
             if let Some(flaw) = missed_file(copy) {
                 warn(&flaw);
                 self.trials.discard(version);
             }
         }
 
-        if !self.player.is_interrupted() {
-            self.trials.commit();
+        if self.player.is_interrupted() {
+            let failure = Failure::usage("interrupted before the old code was measured")
+                .hint("the next `harness retest` measures it from the start");
+            return Err(Failure { exit: Exit::Interrupted, ..failure });
         }
+        self.trials.commit();
         Ok(())
     }
 }
 
-/// Says why a replay with this `plan` would not test the old code, which has this `version`.
-fn flaw(copy: &CodeCopy, plan: Result<&Plan, &Failure>, version: &str) -> Option<String> {
-    match plan {
-        Err(failure) => missed_file(copy).or(Some(failure.message.clone())),
-        // An absolute path or a program on the PATH leads out of the copy, and may lead to the new code.
-        Ok(plan) if TrialLog::new(plan).version() != version => {
-            Some("files or variables outside the copy have changed".to_owned())
-        }
-        Ok(_) => missed_file(copy),
+/// Returns the directory and the plan for a replay of `run` in a copy, or says why it would not test the old code. The
+/// files must have the hash `version`, if one is given.
+fn checked_plan(
+    run: &RunFolder,
+    copy: &CodeCopy,
+    version: Option<&String>,
+) -> Result<(PathBuf, Plan), String> {
+    let directory = copy.directory().ok_or("the cache has no copy of it")?;
+    if let Some(flaw) = missed_file(copy) {
+        return Err(flaw);
     }
+    let is_quiet = true;
+    let plan = plan_in(&directory, run, is_quiet).map_err(|failure| failure.message)?;
+
+    // An absolute path or a program on the PATH leads out of the copy, and may lead to the new code.
+    let has_changed = version.is_some_and(|version| TrialLog::new(&plan).version() != version);
+    copy.reset_placeholders();
+    if has_changed {
+        return Err("a changed variable, or a changed file that an absolute path or the PATH leads to, is not in the copy".to_owned());
+    }
+    Ok((directory, plan))
 }
 
 fn missed_file(copy: &CodeCopy) -> Option<String> {

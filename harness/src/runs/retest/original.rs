@@ -4,7 +4,8 @@ use crate::batch::Played;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging;
-use records::RunFolder;
+use records::limits::{self, Limit, LimitNote};
+use records::{LineFile, RunFolder};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub(super) struct Original {
     /// How many operations of each function succeeded.
     successes: BTreeMap<String, u64>,
     length: Duration,
+    /// The limits of the simulation that the run has met.
+    limits: Vec<Limit>,
 }
 
 impl Original {
@@ -32,6 +35,7 @@ impl Original {
             played: Played::of_run(folder, document),
             successes: document.counts.iter().map(|(f, count)| (f.clone(), count.ok)).collect(),
             length: Duration::try_from_secs_f64(document.seconds.run).unwrap_or_default(),
+            limits: limits_met(folder),
         }
     }
 
@@ -45,6 +49,12 @@ impl Original {
         let replay = Self::of(run, document);
         if !replay.played.is_like(&self.played) {
             return Some("the replays did not play the rates and the faults of the original");
+        }
+        // For example, an edit may have moved the server's log off the simulated disk.
+        if replay.limits.iter().any(|limit| !self.limits.contains(limit)) {
+            return Some(
+                "the replays met a limit of the simulation that the original did not; their reports name it",
+            );
         }
 
         // The replay needs only the share of the work that the original had done when it failed.
@@ -65,4 +75,10 @@ impl Original {
         (lacks_function || is_far_less(now, then, TOLERANCE))
             .then_some("far fewer operations succeeded than in the original")
     }
+}
+
+fn limits_met(run: &RunFolder) -> Vec<Limit> {
+    let file = LineFile::new(run.limits(), "limits", limits::FORMAT);
+    let Some((notes, _)) = file.read::<LimitNote>().present() else { return Vec::new() };
+    notes.into_iter().map(|note| note.limit).collect()
 }

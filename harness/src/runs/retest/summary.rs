@@ -67,7 +67,7 @@ fn obstacle(result: &RetestResult) -> Option<String> {
             format!("{id} has appeared, which may be this failure in another form")
         }
         (Some(Doubt::SameFiles), _) => "the tested files are the same as in runs that failed; \
-            if the fix lies elsewhere, change one of them"
+            if the fix lies in another file, name that file in the system file"
             .to_owned(),
         (_, Some(shortfall)) => shortfall.to_owned(),
         (Some(Doubt::Unreplayed(runs)), None) => {
@@ -86,6 +86,9 @@ fn lines_of(result: &RetestResult, retested: &str, style: &Style) -> Vec<String>
     let mut details = vec![format!("{}: {}", failure.id(), failure.title)];
     details.extend(result.counts.states.map(state_rates));
     details.extend(obstacle(result));
+    if result.status() == Status::NotFixed && result.doubt == Some(Doubt::SameFiles) {
+        details.push("the tested files are the same as in earlier runs that failed".to_owned());
+    }
 
     let mut lines = vec![style.labelled(names(result.status()).0, &rates(result, retested))];
     lines.extend(details.iter().map(|detail| style.labelled("", &printable(detail))));

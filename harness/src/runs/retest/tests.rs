@@ -8,6 +8,7 @@ use crate::batch::{CopyTrials, FailureRate, SeriesTrials, failed_code};
 use faults::Random;
 use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use reader::verdicts::{Check, OutcomeCounts, Verdict};
+use records::limits::{Limit, LimitNote};
 use records::values::seed::Seed;
 use runner::plans::{Plan, Request};
 use std::sync::LazyLock;
@@ -405,4 +406,34 @@ fn a_replay_that_skips_the_higher_rates_of_its_original_does_not_pass() {
     let mut retest = RunRetest::new(failed, &[crash("a")], &crash("a"), &settings);
     play(&mut retest, |_, _| "");
     assert_eq!((retest.counts().passes, retest.exit()), (0, Exit::Unknown));
+}
+
+#[test]
+fn a_replay_whose_data_has_left_the_simulated_disk_does_not_pass() {
+    let series = Series::of("a, a, a, a");
+    let mut retest = series.retest("new");
+    while let Some(replay) = retest.next(Duration::ZERO) {
+        let run = RunFolder::at(&replay.retested.retests());
+        std::fs::create_dir_all(run.root()).unwrap();
+        LimitNote::of_run(Limit::OutsideData, "").append_to(&run.limits()).unwrap();
+        retest.add(&replay, &run, &document(""));
+    }
+    assert_eq!((retest.results()[0].counts.passes, retest.exit()), (0, Exit::Unknown));
+}
+
+#[test]
+fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
+    let series = Series::of("a, a, a, a, b");
+    let only_a = || {
+        let settings = RetestSettings::of_version("new");
+        SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings)
+    };
+
+    let mut retest = only_a();
+    play(&mut retest, |run, _| if run == 4 { "a" } else { "" });
+    assert_eq!(statuses(&retest), [NotFixed], "the run of the other failure is replayed too");
+
+    let mut lucky = only_a();
+    play(&mut lucky, |_, _| "");
+    assert_eq!(statuses(&lucky), [Unknown], "these files are known to have the failure");
 }
