@@ -69,10 +69,15 @@ pub(crate) fn draw_target(
     budget: &Budget,
     [leader, any_node, several]: [u64; 3],
 ) -> Target {
-    let several = if budget.down > 1 && nodes > 2 { several } else { 0 };
+    let several = if may_lose_several(nodes, budget) { several } else { 0 };
     let choices =
         [(leader, Target::Leader), (any_node, Target::One), (several, Target::LeaderMinority)];
     random.weighted(&choices).unwrap_or(Target::One)
+}
+
+/// Returns whether the budget allows the loss of several nodes, and of the largest minority.
+pub(crate) fn may_lose_several(nodes: usize, budget: &Budget) -> bool {
+    budget.down > 1 && nodes > 2 && Target::LeaderMinority.size(nodes) <= budget.down
 }
 
 /// A class of faults. Each class has one line in `classes/mod.rs`.

@@ -17,7 +17,7 @@ use crate::disk::{DiskCommand, LostData, Torn, WatchCommand};
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{may_lose_several, Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::join::run_all;
 use crate::moments::{Aim, Moment};
 use crate::random::Random;
@@ -194,7 +194,7 @@ impl Fault for PowerLoss {
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
         let weight_within_budget =
             |target: Target, weight| if target.size(nodes) <= budget.crash { weight } else { 0 };
-        let minority_weight = if budget.down > 1 && nodes > 2 { 15 } else { 0 };
+        let minority_weight = if may_lose_several(nodes, budget) { 15 } else { 0 };
         let choices = [
             (20, Target::One),
             (15, Target::Leader),
