@@ -143,7 +143,7 @@ impl Nemesis {
         let mut interlude = Interlude {
             scheduler: Scheduler::new(rounds, &patterns, settings, playback, environment),
             convalescence: Convalescence::default(),
-            vigil: Vigil::new(rounds, playback),
+            vigil: Vigil::new(rounds, playback, environment),
             start: Instant::now(),
             further_end: None,
         };

@@ -162,7 +162,7 @@ impl<'a> Pacer<'a> {
     pub(super) fn repeat(&mut self, round: Schedule, left: Duration) -> Option<(Schedule, bool)> {
         self.unplayed.retain(|class| round.entries.iter().all(|entry| entry.fault != *class));
         let seeds = |round: &Schedule| Vec::from_iter(round.entries.iter().map(|entry| entry.seed));
-        let mut failovers = self.rounds.iter().filter(|drawn| drawn.name == Round::FAILOVER);
+        let mut failovers = self.rounds.iter().filter(|drawn| measures_failover(drawn));
         let is_measuring = failovers.any(|drawn| seeds(&drawn.schedule) == seeds(&round));
         (!left.is_zero()).then_some((round, is_measuring && self.can_measure))
     }
@@ -198,7 +198,7 @@ impl<'a> Pacer<'a> {
             let is_played_alone = round.schedule.entries.len() > 1
                 && round.name != Round::WRITTEN
                 && self.untested.contains(class);
-            let is_measuring = round.name == Round::FAILOVER
+            let is_measuring = measures_failover(round)
                 && !is_played_alone
                 && self.can_measure
                 && self.known_failover().is_some();
@@ -245,7 +245,7 @@ impl<'a> Pacer<'a> {
 
             let classes = round.schedule.classes();
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
-            let is_measuring = round.name == Round::FAILOVER && self.can_measure;
+            let is_measuring = measures_failover(round) && self.can_measure;
             // Other sources have tested many classes, so an exploring run turns to the rest.
             let must_measure = is_measuring && (self.measured.is_empty() || self.measures_again);
             let is_needed = is_new
@@ -438,6 +438,12 @@ impl<'a> Pacer<'a> {
             None => {}
         }
     }
+}
+
+/// Returns whether a round can measure the failover time. That takes a single node to watch.
+fn measures_failover(round: &Round) -> bool {
+    let hits_minority = |entry: &Entry| entry.target == Target::LeaderMinority;
+    round.name == Round::FAILOVER && !round.schedule.entries.iter().any(hits_minority)
 }
 
 #[cfg(test)]

@@ -3,17 +3,21 @@
 //! A correct system serves soon, so this costs it little. A silence for the whole limit is a violation only if the
 //! cluster was whole: after an earlier fault, the nodes have that same limit to recover. So a fault that closely
 //! follows another is held only briefly. If it meets silence, it is repeated once, after a rest.
+//!
+//! A failover shows nothing about the loss of several nodes. So a fault that takes a whole minority with the leader is
+//! held too, until the other nodes have served during one.
 
 use super::Playback;
 use super::pacer::SHORTEST_MARGIN;
 use crate::class_name;
 use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::environment::{Environment, Receipt};
+use crate::nemesis::scope::Scope;
 use crate::network::shape::PartitionShape;
 use crate::schedule::Schedule;
 use crate::schedule::rounds::Round;
 use crate::target::Target;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -21,21 +25,32 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// A rest or a hold exceeds the limit by one of so many parts, for the time that the nodes lose to a busy machine. A
 /// brief hold takes one such part.
 const PARTS_OF_LIMIT: u32 = 4;
+/// A brief hold of a minority lasts at least this long. The verdict takes a much shorter silence for an election.
+const LEAST_MINORITY_HOLD: Duration = Duration::from_secs(3);
 /// How long after its start a fault is surely in effect. Earlier writes say nothing about it.
 const INJECTION_TIME: Duration = Duration::from_millis(200);
 /// A cluster serves if it has acknowledged a write within this time.
 const RECENT: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
 
+/// What a held fault takes from the cluster.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Loss {
+    /// The leader, by a fault of this class.
+    Leader(String),
+    /// The largest minority, by a fault of any class.
+    Minority,
+}
+
 /// Decides which faults are held, and for how long.
 pub(super) struct Vigil {
     /// `None` if the system claims no limit, or once a silence has lasted for the whole limit.
     limit: Option<Duration>,
     deadline: Duration,
-    /// The seeds of the drawn faults that take the leader away, each alone in its round.
-    seeds: BTreeSet<u64>,
-    /// The classes during which the other nodes have served.
-    served: BTreeSet<String>,
+    /// The drawn faults that take the leader away, each alone in its round, by their seeds.
+    losses: BTreeMap<u64, Loss>,
+    /// The losses during which the other nodes have served.
+    served: BTreeSet<Loss>,
     /// When the last fault ended. `None` while the cluster is whole from its start.
     disturbed: Option<Instant>,
     /// A round that met silence, and was too brief to prove anything.
@@ -45,28 +60,54 @@ pub(super) struct Vigil {
 
 /// A fault that lasts until the other nodes serve.
 pub(super) struct Hold {
+    loss: Loss,
     start: Instant,
     /// When the fault ends if the cluster serves, counted from its start.
     planned: Duration,
+    /// When it ends if the cluster does not serve.
+    longest: Duration,
     /// Whether a silence until the fault's end is a violation.
     is_proof: bool,
     is_served: bool,
 }
 
+impl Loss {
+    /// Returns `None` unless the fault cuts off, kills or pauses the leader at a fixed time.
+    fn of(entry: &Entry, environment: &dyn Environment) -> Option<Self> {
+        let is_clean = match entry.fault.as_str() {
+            class_name::PARTITION => entry.shape == Some(PartitionShape::Isolate),
+            class => [class_name::KILL, class_name::PAUSE].contains(&class),
+        };
+        if !is_clean || !matches!(entry.trigger, Trigger::At { .. }) {
+            return None;
+        }
+
+        let size = entry.target.size(Scope::of(entry, environment).nodes.len());
+        match entry.target {
+            Target::Leader => Some(Self::Leader(entry.fault.clone())),
+            // A minority of the nodes may be a majority of a shard.
+            Target::LeaderMinority if size > 1 && environment.shards().is_none() => {
+                Some(Self::Minority)
+            }
+            _ => None,
+        }
+    }
+}
+
 impl Vigil {
-    pub(super) fn new(rounds: &[Round], playback: Playback) -> Self {
-        let mut seeds = BTreeSet::new();
+    pub(super) fn new(rounds: &[Round], playback: Playback, environment: &dyn Environment) -> Self {
+        let mut losses = BTreeMap::new();
         for round in rounds.iter().filter(|round| round.name != Round::WRITTEN) {
             if let [entry] = &round.schedule.entries[..]
-                && takes_leader_away(entry)
+                && let Some(loss) = Loss::of(entry, environment)
             {
-                seeds.insert(entry.seed);
+                losses.insert(entry.seed, loss);
             }
         }
         Self {
             limit: playback.failover_limit,
             deadline: playback.deadline,
-            seeds,
+            losses,
             served: BTreeSet::new(),
             disturbed: (!playback.is_whole_at_start).then(Instant::now),
             suspect: None,
@@ -84,8 +125,8 @@ impl Vigil {
     ) -> Option<Hold> {
         let limit = self.limit?;
         let [entry] = &mut schedule.entries[..] else { return None };
-        let is_open = is_measuring || !self.served.contains(&entry.fault);
-        if !is_open || !self.seeds.contains(&entry.seed) {
+        let loss = self.losses.get(&entry.seed)?.clone();
+        if !is_measuring && self.served.contains(&loss) {
             return None;
         }
 
@@ -95,7 +136,12 @@ impl Vigil {
         let is_proof = is_whole && limit + self.deadline <= left;
         // An operation that begins after the limit must have the time to fail.
         let whole_wait = with_slack(limit) + self.deadline * 2;
-        let wanted = if is_proof { whole_wait } else { limit.min(left) / PARTS_OF_LIMIT };
+        let wanted = match loss {
+            _ if is_proof => whole_wait,
+            Loss::Leader(_) => limit.min(left) / PARTS_OF_LIMIT,
+            // An election that needs every remaining node may take several tries.
+            Loss::Minority => (limit.min(left) / 2).max(LEAST_MINORITY_HOLD),
+        };
 
         // A longer measurement would take the time that its repetition needs.
         let planned = if is_measuring {
@@ -104,7 +150,8 @@ impl Vigil {
             entry.duration
         };
         entry.duration = planned.max(whole_milliseconds(wanted.min(left)));
-        Some(Hold { start: Instant::now() + delay, planned, is_proof, is_served: false })
+        let start = Instant::now() + delay;
+        Some(Hold { loss, start, planned, longest: entry.duration, is_proof, is_served: false })
     }
 
     /// Takes note of a round that has ended.
@@ -116,7 +163,7 @@ impl Vigil {
         }
 
         if hold.is_served {
-            self.served.insert(receipt.fault.clone());
+            self.served.insert(hold.loss);
         } else if hold.is_proof {
             // The violation is proven, so no further fault needs to be held.
             self.limit = None;
@@ -124,7 +171,7 @@ impl Vigil {
             // The silence was too brief to prove anything. The round is repeated once, after a rest.
             let mut suspect = round.clone();
             suspect.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
-            self.served.remove(&receipt.fault);
+            self.served.remove(&hold.loss);
             self.suspect = Some(suspect);
         }
     }
@@ -138,8 +185,8 @@ impl Vigil {
         let suspect = self.suspect.take_if(|_| needed <= left)?;
 
         self.has_repeated = true;
-        for class in suspect.classes() {
-            self.served.remove(class);
+        for loss in suspect.entries.iter().filter_map(|entry| self.losses.get(&entry.seed)) {
+            self.served.remove(loss);
         }
         sleep(rest).await;
         Some(suspect)
@@ -172,7 +219,9 @@ impl Hold {
             }
 
             let earlier = std::mem::replace(&mut writes, environment.acknowledged_writes());
-            if writes > earlier && self.start.elapsed() > INJECTION_TIME {
+            // While the heal restarts a minority, the first node that returns may complete a quorum.
+            let is_returning = self.loss == Loss::Minority && self.start.elapsed() > self.longest;
+            if writes > earlier && self.start.elapsed() > INJECTION_TIME && !is_returning {
                 first_write.get_or_insert_with(Instant::now);
                 last_write = Some(Instant::now());
             }
@@ -190,13 +239,4 @@ impl Hold {
 
 fn with_slack(limit: Duration) -> Duration {
     limit + limit / PARTS_OF_LIMIT
-}
-
-/// Returns whether a fault cuts off, kills or pauses the leader at a fixed time.
-fn takes_leader_away(entry: &Entry) -> bool {
-    let is_clean = match entry.fault.as_str() {
-        class_name::PARTITION => entry.shape == Some(PartitionShape::Isolate),
-        class => [class_name::KILL, class_name::PAUSE].contains(&class),
-    };
-    is_clean && entry.target == Target::Leader && matches!(entry.trigger, Trigger::At { .. })
 }

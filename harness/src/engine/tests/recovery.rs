@@ -336,6 +336,52 @@ fn all_faults_keep_the_leader_away_for_the_whole_limit_only_if_nobody_serves() {
     }
 }
 
+/// Returns the system of a file, which serves only while four nodes reach each other.
+fn needing_four(keys: &str) -> Simulation {
+    Simulation::of_file(keys).at(Duration::ZERO, |cluster| cluster.set_quorum(4))
+}
+
+#[test]
+fn all_faults_keep_a_whole_minority_away_if_the_system_claims_to_survive_that() {
+    // The simulated nodes restart at once, which leaves a repeated `crash` without an effect.
+    for (keys, seconds) in [(LIMIT, 40), (LIMIT, 60), ("recovery_limit = '5s'\n", 40)] {
+        for seed in 1..=2 {
+            let flags = format!("--faults all,-crash --nodes 5 --time {seconds}s --seed {seed}");
+            let run = needing_four(keys).run(&flags);
+            assert_eq!(run.check("recovery").code(), Some("no-failover"), "{keys} {flags}");
+
+            let correct = Simulation::of_file(keys).run(&flags).expect(Exit::Valid);
+            assert!(!warns(&correct, "no failover"), "{keys} {flags}");
+        }
+    }
+
+    let modest = needing_four(&format!("{LIMIT}survives = 1"));
+    let run = modest.run("--faults all,-crash --nodes 5 --time 40s").expect(Exit::Valid);
+    assert!(!warns(&run, "no failover"));
+}
+
+#[test]
+fn a_replay_keeps_the_minority_away_again() {
+    let flags = "--faults all,-crash --nodes 5 --time 40s";
+    let run = needing_four(LIMIT).run(flags).expect(Exit::Invalid);
+    let replay = needing_four(LIMIT).replaying(&run.folder, None).run(flags);
+    assert_eq!(replay.check("recovery").code(), Some("no-failover"));
+}
+
+#[test]
+fn a_failover_without_one_node_does_not_excuse_a_silence_without_two() {
+    let keys = "recovery_limit = '60s'\nprobe = 'x'";
+    let one = fault_of_n1(1, 2, PARTITION);
+    let two = fault_of_n1(6, 3, PARTITION).replace("n1", "leader-minority");
+    let written = needing_four(keys).schedule(&(one + &two)).run("--nodes 5 --time 12s");
+    assert!(warns(&written.expect(Exit::Valid), "no failover happened"));
+
+    for keys in [keys, LIMIT] {
+        let drawn = needing_four(keys).run("--faults all,-crash --nodes 5 --time 15s");
+        assert!(warns(&drawn.expect(Exit::Valid), "no failover happened"), "{keys}");
+    }
+}
+
 #[test]
 fn a_silence_after_an_earlier_fault_is_repeated_after_a_rest() {
     for time in ["--time 50s", "--min-time 14s"] {

@@ -134,6 +134,30 @@ mod tests {
         assert!(waits("") && !waits("failover = 'none'"));
     }
 
+    #[test]
+    fn one_failover_takes_a_minority_only_if_the_system_claims_to_serve_without_it() {
+        let limit = "recovery_limit = '5s'";
+        for (keys, nodes, expected) in [
+            (limit, 5, vec![1]),
+            (limit, 7, vec![1]),
+            (limit, 3, vec![]),
+            (limit, 4, vec![]),
+            ("", 5, vec![]),
+            (&format!("{limit}\nsurvives = 1"), 5, vec![]),
+            (&format!("{limit}\nsurvives = 2"), 7, vec![]),
+        ] {
+            let mut plan = resolve(keys, &format!("--faults all --time 40s --nodes {nodes}"), 1);
+            assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys}");
+
+            let failovers =
+                plan.rounds.iter().filter(|round| round.name == faults::Round::FAILOVER);
+            let targets = failovers.map(|round| round.schedule.entries[0].target);
+            let wide = targets.enumerate().filter(|(_, target)| *target != faults::Target::Leader);
+            let places = Vec::from_iter(wide.map(|(place, _)| place));
+            assert_eq!(places, expected, "{keys}, {nodes} nodes");
+        }
+    }
+
     /// A replay checks each round against the budget, with other code than the one that drew it.
     #[test]
     fn scaled_rounds_can_be_replayed() {

@@ -7,7 +7,9 @@ use crate::plans::classes::is_drawn;
 use crate::plans::machines::Machines;
 use crate::plans::{Pacing, Plan, Request, choice};
 use crate::systems::{System, Timing};
-use faults::{Round, RoundOptions, Schedule, ScheduleError};
+use faults::{
+    Entry, PartitionShape, Round, RoundOptions, Schedule, ScheduleError, Target, class_name,
+};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::time::Duration;
@@ -68,6 +70,14 @@ pub(in crate::plans) fn sizes(request: &Request, system: &dyn System, seed: Seed
     let is_slow = system.profile().nodes.fastest_timing.is_none();
     let prefers_few = is_slow && wants_to_explore(request, system, seed);
     if prefers_few { choice::EXPLORING_SIZES } else { choice::SIZES }
+}
+
+/// Returns whether a fault cuts off, kills or pauses the leader.
+fn takes_leader_away(entry: &Entry) -> bool {
+    let is_stopped = [class_name::KILL, class_name::PAUSE].contains(&entry.fault.as_str());
+    let is_isolated =
+        entry.fault == class_name::PARTITION && entry.shape == Some(PartitionShape::Isolate);
+    entry.target == Target::Leader && (is_stopped || is_isolated)
 }
 
 impl Plan {
@@ -145,8 +155,29 @@ impl Plan {
             // With `all` or `swarm`, measuring the failover takes priority over giving every class a turn.
             let fits_classes = !(may_omit && scales_rounds);
             self.pacing = Pacing { scales_rounds, may_omit, fits_classes, ..self.pacing };
+            self.widen_second_failover();
         }
         Ok(())
+    }
+
+    /// Lets the second fault that takes the leader away take the largest minority, if the system claims to serve
+    /// without that within a limit. The first fault stays: a cluster that has just started need only survive one loss.
+    fn widen_second_failover(&mut self) {
+        let minority = Target::LeaderMinority.size(self.nodes.into());
+        // A minority of the nodes may be a majority of a shard.
+        let is_claimed = minority <= self.fault_budget.down && self.shards.is_none();
+        if minority < 2 || !is_claimed || self.failover_limit().is_none() {
+            return;
+        }
+
+        let rounds = self.rounds.iter_mut().map(|round| &mut round.schedule.entries[..]);
+        let mut failovers = rounds.filter_map(|entries| match entries {
+            [entry] if takes_leader_away(entry) => Some(entry),
+            _ => None,
+        });
+        if let Some(entry) = failovers.nth(1) {
+            entry.target = Target::LeaderMinority;
+        }
     }
 
     /// Adapts the settings that the command line does not specify to fast rounds.

@@ -117,6 +117,8 @@ pub(super) struct ClusterState {
     pub(super) started: Instant,
     missed_heartbeats: u32,
     failover: Duration,
+    /// How many nodes a leader must reach, if that is not a majority.
+    quorum: Option<usize>,
     is_whole: bool,
     heals: u32,
     healed_at: Instant,
@@ -143,6 +145,7 @@ impl Cluster {
             started: Instant::now(),
             missed_heartbeats: 0,
             failover: FAILOVER,
+            quorum: None,
             is_whole: true,
             heals: 0,
             healed_at: Instant::now(),
@@ -203,6 +206,11 @@ impl Cluster {
         self.lock().failover = time;
     }
 
+    /// Makes a leader need so many nodes, in place of a majority.
+    pub(crate) fn set_quorum(&self, nodes: usize) {
+        self.lock().quorum = Some(nodes);
+    }
+
     /// Makes the digests of a node wrong, or right again.
     pub(crate) fn set_diverged(&self, node: NodeId, has_diverged: bool) {
         self.lock().node(node).has_diverged = has_diverged;
@@ -239,7 +247,7 @@ impl ClusterState {
 
     pub(super) fn has_quorum(&self, node: NodeId) -> bool {
         let reached = self.nodes.keys().filter(|peer| self.are_connected(node, **peer));
-        reached.count() > self.nodes.len() / 2
+        reached.count() >= self.quorum.unwrap_or(self.nodes.len() / 2 + 1)
     }
 
     pub(super) fn reaches_leader(&self, node: NodeId) -> bool {

@@ -8,7 +8,7 @@ use faults::{Link, Receipt};
 use history::{Kind, Nanos, NodeId, Operation};
 use records::plan::PlanRecord;
 use records::recovery::{Attempt, Claim, Wait, is_long_pause, time_between};
-use records::{Observation, Role};
+use records::{Observation, Observed, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -78,6 +78,7 @@ impl<'a> Finder<'a> {
         if !self.plan.survives_without(&away) {
             return None;
         }
+        let end = self.first_return(fault, &away).map_or(end, |time| time.min(end));
 
         // An answer just before the recorded end may already have needed the heal.
         let is_by_others = |attempt: &Attempt<'_>| {
@@ -93,6 +94,16 @@ impl<'a> Finder<'a> {
         let time_alone = alone_until.map_or(Duration::ZERO, |to| time_between(fault.start, to));
         let silence = alone_until.and_then(|to| self.silence(fault.start, to, &away));
         Some(Absence { fault, away, served_after, is_failover, time_alone, silence })
+    }
+
+    /// Returns when the first of several nodes was ready after its restart. From then on, fewer nodes are away.
+    fn first_return(&self, fault: &Injection, away: &[NodeId]) -> Option<Nanos> {
+        let is_return = |seen: &&Observation| {
+            seen.time > fault.start
+                && matches!(seen.what, Observed::Ready { node } if away.contains(&node))
+        };
+        let first = self.facts.observations.iter().find(is_return);
+        first.filter(|_| away.len() > 1).map(|seen| seen.time)
     }
 
     /// Returns whether the leader was among the nodes that were `away`, and had a successor by `end`.

@@ -172,9 +172,18 @@ impl<'a> Review<'a> {
             let is_unusual = !silence.span.has_ended
                 && !failovers.clone().any(is_alike)
                 && slowest.is_none_or(|time| length > time * FAILOVERS_PER_SILENCE);
-            is_unusual || self.outlasts_limit(silence)
+            let is_unmatched = !silence.span.has_ended && self.exceeds_survived_losses(absence);
+            is_unusual || is_unmatched || self.outlasts_limit(silence)
         };
         self.silences().filter(is_suspect).max_by_key(|(_, silence)| silence.span.length())
+    }
+
+    /// Returns whether a system with a limit never served while so many nodes were away. A failover without fewer nodes
+    /// does not show that it can.
+    fn exceeds_survived_losses(&self, absence: &Absence<'_>) -> bool {
+        let mut served = self.absences.iter().filter(|other| other.served_after.is_some());
+        self.plan.failover_limit().is_some()
+            && served.all(|other| other.away.len() < absence.away.len())
     }
 
     fn outlasts_limit(&self, silence: &Silence) -> bool {
