@@ -216,6 +216,7 @@ fn a_file_that_is_written_during_a_run_has_changed() {
     let project = Project::with(&[("my.toml", "start = ['{here}/node']"), ("node", "old")]);
     let files = tested::TestedFiles { needs: project.needs(), versions: [].into() };
     // A build may give the new file an old time.
+    project.set_time("my.toml", 1);
     project.set_time("node", 1);
 
     let minute = Duration::from_secs(60);
