@@ -9,8 +9,12 @@ const LOGGER_FRAMES: usize = 6;
 
 /// The methods with which loggers end a program, in lower case and without a suffix such as `f`.
 const LOGGER_METHODS: [&str; 4] = ["panic", "dpanic", "fatal", "critical"];
-/// The words with which the names of helpers begin, as in `mustOpen` or `checkState`.
-const HELPER_VERBS: [&str; 6] = ["assert", "check", "ensure", "must", "require", "verify"];
+/// The words with which the names of helpers begin, as in `mustOpen`.
+const HELPER_VERBS: [&str; 3] = ["assert", "must", "require"];
+/// These words begin the name of a helper only before a general object: `checkState` is one, and `checkQuorum` is not.
+const CHECKING_VERBS: [&str; 3] = ["check", "ensure", "verify"];
+const GENERAL_OBJECTS: &str = "arg argument cond condition die eq equal err error fail fatal false ge greater gt \
+    invariant le less lt ne nil no not null ok or panic precondition state that true";
 /// The words of which the names of other helpers are made.
 const HELPER_WORDS: &str = "abort and assert assertion bail bug check cond crash die do ensure eq equal err error \
     exit expect fail failed failure fatal give halt handle if impl internal invariant is log new nil no not null ok on \
@@ -60,6 +64,9 @@ pub(super) fn up_to_caller<'a, 'b>(own: &'a [&'b Frame]) -> &'a [&'b Frame] {
 fn is_helper(function: &str) -> bool {
     let words = name_words(function);
     let Some(first) = words.first() else { return false };
+    if CHECKING_VERBS.contains(&first.as_str()) && words.len() > 1 {
+        return words[1..].iter().all(|word| is_among(word, GENERAL_OBJECTS.split_whitespace()));
+    }
     HELPER_VERBS.contains(&first.as_str())
         || words.iter().all(|word| is_among(word, HELPER_WORDS.split_whitespace()))
 }
