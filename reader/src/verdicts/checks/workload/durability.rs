@@ -56,6 +56,7 @@ pub(super) fn loss_on_node(promise: &str, operations: &[Operation]) -> Option<Oc
             };
 
             let mut loss = Occurrence::of_reason(Some(Reason::Broken(Rule::LostCommit)));
+            loss.failure.seen_right = Some(operation.invoked);
             loss.failure.time = Some(read.ended);
             loss.failure.headline = format!(
                 "{node} still lacked the acknowledged write of {} to key {} at the end of the run",
@@ -151,5 +152,12 @@ mod tests {
             let loss = loss_on_node(promise, &history(write, &answers).operations);
             assert_eq!(loss.is_some(), is_lost, "{why}");
         }
+    }
+
+    #[test]
+    fn the_window_of_a_loss_begins_with_its_write() {
+        let operations = history("append", &[json!([])]).operations;
+        let loss = loss_on_node("strict-serializable", &operations).unwrap();
+        assert_eq!(loss.failure.seen_right, Some(operations[0].invoked));
     }
 }
