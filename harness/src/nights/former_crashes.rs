@@ -16,7 +16,7 @@ use records::logs::LogReader;
 use records::logs::crash::record;
 use records::values::text::without_colours;
 use records::{Crash, Observation, Observed, RunFolder};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// How the proofs of 0.7.0 and 0.8.0 introduce the lines of a crash.
 const PROOF_TITLES: [&str; 2] = ["The error of ", "The last lines of "];
@@ -67,8 +67,16 @@ pub(super) fn objection(
     let own = &seen.failure.signature;
     if !are_one_crash(&first) {
         return Some("fits several different crashes");
-    } else if !first[0].may_equal(own) {
+    }
+    let fits_first = |other: &Signature| first.iter().all(|met| met.may_equal(other));
+    if !fits_first(own) {
         return Some("stood for another crash in an earlier night");
+    }
+
+    // A crash that gave no reason may equal several crashes that give different ones.
+    let mut all = new.iter().flat_map(|night| signatures(night));
+    if all.any(|other| fits_first(&other) && !other.may_equal(own)) {
+        return Some("fits several different crashes");
     }
 
     // Other source lines may come from an edit, but not if this night has both.
@@ -79,7 +87,8 @@ pub(super) fn objection(
 }
 
 fn are_one_crash(signatures: &[Signature]) -> bool {
-    signatures.iter().all(|other| other.may_equal_in_one_build(&signatures[0]))
+    let distinct = BTreeSet::from_iter(signatures);
+    distinct.iter().all(|one| distinct.iter().all(|other| one.may_equal_in_one_build(other)))
 }
 
 /// Takes the lines of a crash from its node's log, because earlier releases recorded too few. The node's previous process

@@ -10,6 +10,7 @@ use super::journal::{Measurement, NightJournal};
 use super::plan::{NightPlan, short_hash, subject};
 use super::record::{RecordedFailure, RunRecord};
 use super::released;
+use faults::class_name;
 use reader::verdicts::Verdict;
 use reader::verdicts::failures::{DistinctFailure, FailureKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -239,13 +240,19 @@ impl<'a> FailureGroup<'a> {
     /// edit may have moved a line.
     pub(super) fn has_several_places(&self) -> bool {
         let latest = &self.example().night.header;
-        let of_build = self.nights.iter().flatten().filter(|seen| {
+        // A run with an upgrade has two builds.
+        let has_one_build =
+            |seen: &&Occurrence<'_>| !seen.run.effective_classes.contains(class_name::UPGRADE);
+        // Without a hash of the files, no two runs are known to have the same build.
+        if latest.files.is_empty() {
+            return self.latest().iter().filter(has_one_build).any(|seen| count_places([seen]) > 1);
+        }
+
+        let of_build = self.nights.iter().flatten().filter(has_one_build).filter(|seen| {
             let header = &seen.night.header;
             header.files == latest.files && header.commit == latest.commit
         });
-        let outputs = of_build.flat_map(|seen| &seen.failure.outputs);
-        let places = outputs.map(|output| &output.source_lines).filter(|lines| !lines.is_empty());
-        BTreeSet::from_iter(places).len() > 1
+        count_places(of_build) > 1
     }
 
     /// Returns the titles of the other failures in the runs of the latest night.
@@ -309,6 +316,13 @@ impl<'a> FailureGroup<'a> {
 }
 
 type GroupKey = (Verdict, String, Option<KnownEntry>);
+
+/// Returns in how many different source lines these crashes were raised.
+fn count_places<'a>(crashes: impl IntoIterator<Item = &'a Occurrence<'a>>) -> usize {
+    let outputs = crashes.into_iter().flat_map(|seen| &seen.failure.outputs);
+    let places = outputs.map(|output| &output.source_lines).filter(|lines| !lines.is_empty());
+    BTreeSet::from_iter(places).len()
+}
 
 /// Returns whether most of these losses came only after a crash. `None` at a tie, or if the runs do not say.
 fn mostly_follow_crash(occurrences: &[Occurrence<'_>]) -> Option<bool> {

@@ -35,8 +35,13 @@ pub(crate) fn merge(
     if shards.values().any(|shard| shard.header.commit != first.commit) {
         announce(false, "Warning", "the shards tested different commits, so the night names none");
         header.commit = None;
+        header.files.clear();
     } else if shards.values().any(|shard| shard.header.files != first.files) {
         announce(false, "Warning", "the shards tested different files, programs or libraries");
+        // The builds of one commit differ between machines, but have the same source lines.
+        if header.commit.is_none() {
+            header.files.clear();
+        }
     }
 
     let total_runs = shards.values().map(|shard| shard.runs.len()).sum();

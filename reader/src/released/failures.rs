@@ -70,6 +70,7 @@ impl CrashParts {
         let (error, place) = start.split_once(" ·").unwrap_or((start, ""));
 
         let last_words = parts.next().map(|words| LastWordsDigest {
+            has_reason: false,
             words: words.to_owned(),
             source_lines: parts
                 .next()

@@ -45,6 +45,7 @@ fn with_entries(entries: &str, runs: Vec<RunRecord>) -> NightJournal {
     let plan = parse("plan", &format!("[[runs]]\n{entries}")).unwrap();
     let mut night = night(1, serde_json::from_value(json!(runs)).unwrap());
     night.header.plan = serde_json::from_value(json!(plan)).unwrap();
+    night.header.files = "one build".to_owned();
     night
 }
 
@@ -271,14 +272,51 @@ fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
 }
 
 #[test]
-fn an_id_does_not_accept_crashes_in_two_source_lines_of_one_build() {
-    let panic = |line: u32| {
+fn an_old_id_accepts_only_one_reason_before_a_vague_report() {
+    let report =
+        "panic: worker 7 exited with code 1\ngoroutine 1 [running]:\ndb.run()\n\t/db.go:4 +0x1";
+    let [bare, gap, vote] =
+        ["", "ERROR no entry 7\n", "ERROR voted twice\n"].map(|reason| format!("{reason}{report}"));
+    let old_id = id(&crashed(&bare));
+    assert!(crash(&gap).has_id(&old_id));
+    let listed = |outputs: &[&String]| {
+        with_entries(&entry(&old_id, ""), outputs.iter().map(|output| crashed(output)).collect())
+    };
+
+    let mut released = crashed(&bare);
+    released.failures[0].failure.outputs.clear();
+    released.failures[0].proof = vec!["The error of n1".to_owned()];
+    released.failures[0].proof.extend(gap.lines().map(|line| format!("  {line}")));
+    let pasted_from = || with_entries("", vec![released.clone()]);
+
+    for (earlier, tonight, verdict, why) in [
+        (vec![], vec![&gap, &vote], "invalid", "two reasons in one night"),
+        (vec![], vec![&bare, &gap, &vote], "invalid", "a crash without a reason joins no others"),
+        (vec![listed(&[&bare])], vec![&gap, &vote], "invalid", "nor does one of an earlier night"),
+        (vec![listed(&[&bare, &gap])], vec![&vote], "invalid", "the id stood for the gap"),
+        (vec![pasted_from()], vec![&vote], "invalid", "the id was listed for the gap"),
+        (vec![pasted_from()], vec![&bare, &gap], "valid", "the reason may not be printed"),
+        (vec![listed(&[&bare])], vec![&bare, &gap], "valid", "the line may be there by chance"),
+    ] {
+        let result = judged(&listed(&tonight), &earlier);
+        assert!(result.starts_with(verdict), "{why}: {result}");
+    }
+}
+
+/// Returns a run with a failed `unwrap` in each of these lines of one function.
+fn panicked_in(lines: &[u32]) -> RunRecord {
+    let panic = |line: &u32| {
         crash(&format!(
             "thread 'a' panicked at src/log.rs:{line}:9:\ncalled `Option::unwrap()` on a `None` value\n\
              stack backtrace:\n   0: db::Log::cut"
         ))
     };
-    let run = |lines: &[u32]| run_with("crashes", lines.iter().copied().map(panic));
+    run_with("crashes", lines.iter().map(panic))
+}
+
+#[test]
+fn an_id_does_not_accept_crashes_in_two_source_lines_of_one_build() {
+    let run = panicked_in;
     let listed = id(&run(&[12]));
     assert_eq!(listed, id(&run(&[31])), "the id outlasts an edit");
 
@@ -299,4 +337,40 @@ fn an_id_does_not_accept_crashes_in_two_source_lines_of_one_build() {
     assert!(markdown(&tonight, &earlier).contains("different source lines"));
     earlier[0].header.files = "before an edit".to_owned();
     assert_eq!(judged(&tonight, &earlier), "valid: KNOWN 1", "the line may have moved");
+}
+
+#[test]
+fn an_upgrade_may_move_a_source_line() {
+    let mut upgraded = panicked_in(&[12, 31]);
+    upgraded.effective_classes.insert("upgrade".to_owned());
+    let night = with_entries(&entry(&id(&upgraded), ""), vec![panicked_in(&[12]), upgraded]);
+    assert_eq!(judged(&night, &[]), "valid: KNOWN 2");
+}
+
+#[test]
+fn shards_of_different_builds_may_have_different_source_lines() {
+    let entries = entry(&id(&panicked_in(&[12])), "");
+    for (commits, files, lines, verdict, why) in [
+        ([None, None], ["a", "a"], &[31][..], "invalid", "the files are the same"),
+        ([None, None], ["a", "b"], &[31], "valid", "the line may have moved"),
+        ([None, None], ["a", "b"], &[12, 31], "invalid", "one run has one build"),
+        ([Some("c1"), Some("c1")], ["a", "b"], &[31], "invalid", "both have built one commit"),
+        ([Some("c1"), Some("c2")], ["a", "a"], &[31], "unknown", "no commit had all runs"),
+    ] {
+        let shards = tempfile::tempdir().unwrap();
+        let results = tempfile::tempdir().unwrap();
+        for (index, run) in [panicked_in(&[12]), panicked_in(lines)].into_iter().enumerate() {
+            let mut night = with_entries(&entries, vec![run]);
+            night.header.shard = Shard { number: index + 1, count: 2 };
+            night.header.commit = commits[index].map(str::to_owned);
+            night.header.files = files[index].to_owned();
+            let mut writer = JournalWriter::create(shards.path(), night.header).unwrap();
+            writer.append(JournalLine::Run(Box::new(night.runs.remove(0)))).unwrap();
+            writer.append(JournalLine::End).unwrap();
+        }
+
+        let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+        let result = judged(&merged, &[]);
+        assert!(result.starts_with(verdict), "{why}: {result}");
+    }
 }

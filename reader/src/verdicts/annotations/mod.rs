@@ -16,6 +16,9 @@ use crate::verdicts::fact;
 use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
 
+/// For how long after its end a fault may cause a failure again, for example through a log that it has damaged.
+const AFTERMATH_NANOS: u64 = 5_000_000_000;
+
 pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     if let Some(plan) = evidence.plan {
         let is_stalled = coverage::stall(evidence, plan).is_some();
@@ -70,7 +73,7 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
     }
 }
 
-/// Returns the recurrences of a failure that have a window, each with its classes.
+/// Returns the recurrences of a failure that have a window, each with the classes in and shortly before that window.
 fn recurrences(
     failure: &DistinctFailure,
     check: &Check,
@@ -83,7 +86,13 @@ fn recurrences(
         occurrence.seen_right = again.seen_right;
         occurrence.violation = again.violation;
         let window = Window::of_failure(&occurrence, check, facts)?;
-        Some(Recurrence { faults_in_window: window.classes(effects), ..again.clone() })
+
+        let beginning = window.seen_right.unwrap_or(window.seen_wrong);
+        let since = Nanos(beginning.0.saturating_sub(AFTERMATH_NANOS));
+        let recent = effects.iter().filter(|fault| fault.overlaps(since, beginning));
+        let mut faults_in_window = window.classes(effects);
+        faults_in_window.extend(recent.map(|fault| fault.fault.clone()));
+        Some(Recurrence { faults_in_window, ..again.clone() })
     };
     failure.recurrences.iter().filter_map(with_classes).collect()
 }
@@ -167,17 +176,21 @@ mod tests {
         let injections = &crate::verdicts::evidence::injection::injections(&receipts, &[]);
         let facts = Facts { injections, ..Facts::of(&history) };
 
-        // The first two crashes come during the kill, and the third during the pause.
+        // Two crashes come during the kill, one just after it, one without a fault, and one during the pause.
         let mut checks = [Check::new("crashes", Verdict::Invalid, "n2 ended")];
-        checks[0].set_failures([11, 13, 101].map(|second| DistinctFailure {
+        checks[0].set_failures([11, 13, 18, 60, 101].map(|second| DistinctFailure {
             time: Some(Nanos(second * SECOND)),
+            seen_right: Some(Nanos((second - 1) * SECOND)),
             ..DistinctFailure::of_output(&["no entry".to_owned()])
         }));
         add_windows(&mut checks, &Evidence::of(facts));
 
         let failure = json!(checks[0].failures()[0]);
         assert_eq!(failure["faults_in_window"], json!(["kill"]));
-        let later = json!([{"time": 101 * SECOND, "faults_in_window": ["pause"]}]);
+        let later = json!([
+            {"time": 60 * SECOND, "seen_right": 59 * SECOND, "faults_in_window": []},
+            {"time": 101 * SECOND, "seen_right": 100 * SECOND, "faults_in_window": ["pause"]},
+        ]);
         assert_eq!(failure["recurrences"], later);
     }
 

@@ -36,6 +36,8 @@ struct Identity {
     source_lines: Vec<String>,
     /// What may be a part of the crash, or may have come with it by chance.
     context: Vec<String>,
+    /// The quoted reason before the report, if the context is such a reason.
+    reason: Option<String>,
     /// What the title says in place of `error`.
     quotation: Option<String>,
     /// The indexes of the lines of the crash, and of those among them that a pattern for it needs.
@@ -86,6 +88,7 @@ impl DistinctFailure {
             title += &format!(" · in {}", shown.functions.join(", called by "));
         }
         title.extend(shown.statement.iter().map(|source| format!(": `{source}`")));
+        title.extend(identity.reason.iter().map(|reason| format!(" · after {reason}")));
         title.extend(
             unknown.map(|what| format!(" · {what} unknown, so its last lines identify it")),
         );
@@ -96,6 +99,7 @@ impl DistinctFailure {
                 words: hash(&identity.words),
                 source_lines: identity.source_lines,
                 context: hash(&identity.context),
+                has_reason: identity.reason.is_some(),
             });
         }
 
@@ -169,11 +173,13 @@ impl Identity {
         });
         let mut telling = BTreeSet::from_iter(of_message.chain(of_functions).chain(later));
 
-        let reason = reason_before(lines, error);
-        let context = reason.iter().map(|index| lines[*index].shape.clone()).collect();
-        own.extend(&reason);
-        telling.extend(reason);
-        Self { error: error_words(&cause.error), words, context, own, telling, ..Self::default() }
+        let before = BTreeSet::from_iter(reason_before(lines, error));
+        let context = before.iter().map(|index| lines[*index].shape.clone()).collect();
+        let reason = (!before.is_empty()).then(|| quote(lines, &before));
+        own.extend(&before);
+        telling.extend(before);
+        let error = error_words(&cause.error);
+        Self { error, words, context, reason, own, telling, ..Self::default() }
     }
 
     /// Identifies a panic of Rust without a backtrace. Other panics often follow it, so the last lines would vary.
@@ -225,12 +231,13 @@ impl Identity {
             _ => error.clone(),
         };
         let source_lines = numbers.map(str::to_owned).collect();
-        Self { error, words, source_lines, context, quotation: Some(quotation), own, telling }
+        let quotation = Some(quotation);
+        Self { error, words, source_lines, context, reason: None, quotation, own, telling }
     }
 }
 
 /// Returns the indexes of the last words before a report, if its message gives no reason or it follows another exception.
-fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
+pub(super) fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
     let earlier = &lines[..error.report.start];
     let earlier = Vec::from_iter(earlier.iter().map(|line| line.text.to_owned()));
     // Under faults, threads die of errors of the network at any time.
@@ -240,8 +247,11 @@ fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
         return Vec::new();
     }
 
+    let kept = Vec::from_iter((0..earlier.len()).filter(|at| !lines[*at].reports_lost_peer()));
+    let texts = Vec::from_iter(kept.iter().map(|index| earlier[*index].clone()));
     // The lines are read again, because a line that the report repeats is no ordinary one.
-    LastWords::of(&OutputLine::read_all(&earlier), false).lines
+    let words = LastWords::of(&OutputLine::read_all(&texts), false);
+    words.lines.iter().map(|index| kept[*index]).collect()
 }
 
 /// Returns the line that best says why a process has exited, if no parser has found its error.

@@ -1,5 +1,6 @@
 //! What a process printed when it crashed. Nights keep it, to compare it with the entries of `[[known]]`.
 
+use super::crash::reason_before;
 use super::last_words::{LastWords, OutputLine};
 use super::shape::{pattern, shape};
 use records::logs::crash::{find_before, is_foreign_frame};
@@ -76,10 +77,15 @@ impl CrashOutput {
     }
 
     /// Returns whether this is another crash than one of which only some lines are known. That is shown if this output
-    /// lacks a function or a last word of that `log`.
+    /// lacks a function or a last word of that `log`, or gives another reason before its report.
     pub fn differs_from(&self, log: &[String]) -> bool {
         let own = Vec::from_iter(self.earlier.iter().chain(&self.own).map(|line| shape(line)));
         let lacks = |wanted: &str| !own.iter().any(|line| line.contains(wanted));
+
+        let has_reason = !self.reason_in(&self.own).is_empty();
+        if has_reason && self.reason_in(log).iter().any(|line| lacks(line)) {
+            return true;
+        }
 
         let cause = find_before(log, self.signal).map(|error| error.cause).unwrap_or_default();
         if !cause.functions.is_empty() {
@@ -104,6 +110,13 @@ impl CrashOutput {
                     .any(|other| other.is_ordinary() && other.is_record == line.is_record);
             !is_doubtful && lacks(&line.shape)
         })
+    }
+
+    /// Returns the shapes of the lines that give the reason before the report in `log`.
+    fn reason_in(&self, log: &[String]) -> Vec<String> {
+        let Some(error) = find_before(log, self.signal) else { return Vec::new() };
+        let lines = OutputLine::read_all(log);
+        reason_before(&lines, &error).iter().map(|index| lines[*index].shape.clone()).collect()
     }
 
     /// Adds the output of a further occurrence to `outputs`. Of outputs that differ only in digits, and not in

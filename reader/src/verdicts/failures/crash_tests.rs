@@ -336,8 +336,16 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
             format!("12:00:01 ERROR cannot %\n{}", go_panic("fatal error", "db.run")),
             "the reason is logged before the panic",
         ),
+        (
+            format!(
+                "12:00:01 ERROR the timeout to % is zero\n{}",
+                go_panic("fatal error", "db.run")
+            ),
+            "the reason only has a word of the network",
+        ),
         (traceback(&helper, "Broken: invariant"), "one function calls a helper twice"),
         (go_panic("EOF", "db.fail db.checkState db.% db.run"), "a verb names the helper"),
+        (go_panic("EOF", "db.fail db.check_le db.% db.run"), "the helper compares any values"),
         (
             "12:00:01 ERROR cannot %\n12:00:01 INFO stopping raft\nwrapper: removing the socket"
                 .into(),
@@ -364,6 +372,11 @@ fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
             traceback(&[("cut", "raise Gap()")], "Gap: no entry 7"),
             "a peer was down",
         ),
+        (
+            "12:00:01 ERROR dial n2: connection refused\n",
+            go_panic("fatal error", "db.run"),
+            "a peer was down before a vague panic",
+        ),
         ("cannot send to n2, retrying\n", died.to_owned(), "the process went on"),
         (
             "12:00:01 ERROR bad request\n12:00:02 INFO put 1\n12:00:03 INFO put 2\n",
@@ -383,4 +396,32 @@ fn a_reason_before_a_vague_panic_keeps_the_id_of_0_8_as_a_former_id() {
         ["", "ERROR no entry\n"].map(|log| crash(&format!("{log}{panic}"), None));
     assert!(explained.has_id(&bare.id()));
     assert!(explained.signature.may_equal(&bare.signature), "the line may be there by chance");
+}
+
+#[test]
+fn a_title_quotes_the_reason_before_a_vague_panic() {
+    let output = format!("ERROR no entry 7\n{}", go_panic("fatal error", "db.run"));
+    let title = crash(&output, None).title;
+    assert!(title.ends_with(" · after ERROR no entry …"), "{title}");
+}
+
+#[test]
+fn a_function_that_checks_something_particular_is_no_helper() {
+    for function in ["checkQuorum", "ensure_leader", "verifyLog"] {
+        let [one, other] = ["tick", "step"]
+            .map(|caller| go_panic("no entry", &format!("db.cut db.{function} db.{caller}")));
+        assert_eq!(crash(&one, None).id(), crash(&other, None).id(), "{function}");
+    }
+}
+
+#[test]
+fn a_crash_on_a_crash_state_is_no_recurrence_of_the_run() {
+    let checks =
+        [(CheckName::Crashes, "kill"), (CheckName::States, "pause")].map(|(name, class)| {
+            let mut check = Check::of(name, Verdict::Invalid, "n1 ended");
+            let faults_in_window = Some([class.to_owned()].into());
+            check.set_failures([DistinctFailure { faults_in_window, ..crash("no entry", None) }]);
+            check
+        });
+    assert_eq!(super::failures_of(&checks)[0].recurrences, []);
 }

@@ -23,6 +23,9 @@ const ALARMS: &str = "error|exception|fail|fatal|panic|assert|abort|crash|cannot
 /// Parts of the errors of a server that cannot reach another one, in lower case.
 const NETWORK_ERRORS: [&str; 7] =
     ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe", "brokenpipe"];
+/// The operating system's own words for such errors. Unlike `timeout`, they are rarely a part of another message.
+const SOCKET_ERRORS: &str = "broken pipe|connection refused|connection reset|connection timed out|econnrefused|\
+    econnreset|i/o timeout|is unreachable|no route to host";
 /// The words with which a process reports its progress, in lower case.
 const PROGRESS_WORDS: &str = "accepted applied became committed compacted connected elected heartbeat listening loaded \
     opened ready received recovered replayed sent served serving started starting took wrote";
@@ -119,6 +122,12 @@ impl<'a> OutputLine<'a> {
     pub(super) fn is_frame(&self) -> bool {
         let has_place = source_lines(self.text).next().is_some();
         self.is_detail && (has_place || self.text.trim_start().starts_with("at "))
+    }
+
+    /// Returns whether this is a record of a failed connection. Under faults, a process logs these at any time.
+    pub(super) fn reports_lost_peer(&self) -> bool {
+        let text = self.text.to_lowercase();
+        self.is_record && SOCKET_ERRORS.split('|').any(|part| text.contains(part))
     }
 
     fn reports_progress(&self) -> bool {

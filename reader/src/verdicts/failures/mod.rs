@@ -123,6 +123,7 @@ pub struct Recurrence {
     pub seen_right: Option<Nanos>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub violation: Option<usize>,
+    /// Also has the classes of the faults that ended shortly before the window.
     pub faults_in_window: BTreeSet<String>,
 }
 
@@ -318,9 +319,12 @@ pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
     for failure in failures {
         match distinct.iter_mut().find(|kept| kept.signature == failure.signature) {
             Some(kept) => {
-                kept.recurrences.push(Recurrence::of(&failure));
-                kept.recurrences.extend(failure.recurrences);
-                kept.drop_alike_recurrences();
+                // The faults of the run do not explain a crash state, whose power loss is only simulated.
+                if !failure.is_of_crash_state() {
+                    kept.recurrences.push(Recurrence::of(&failure));
+                    kept.recurrences.extend(failure.recurrences);
+                    kept.drop_alike_recurrences();
+                }
                 failure.outputs.into_iter().for_each(|output| output.add_to(&mut kept.outputs));
             }
             None => distinct.push(failure),

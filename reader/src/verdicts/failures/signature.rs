@@ -42,6 +42,9 @@ pub(crate) struct LastWordsDigest {
     pub(crate) source_lines: Vec<String>,
     /// A hash of the lines that may have come with the crash by chance.
     pub(crate) context: String,
+    /// Whether those lines are the reason before a report that gives none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_reason: bool,
 }
 
 impl CrashParts {
@@ -51,7 +54,7 @@ impl CrashParts {
         let start = format!("{} · {}", self.error, self.place).trim_end().to_owned();
         match &self.last_words {
             None => start,
-            Some(LastWordsDigest { words, source_lines, context }) => {
+            Some(LastWordsDigest { words, source_lines, context, .. }) => {
                 format!("{start} ‖ {words} ‖ {} ‖ {context}", source_lines.join(","))
             }
         }
@@ -65,6 +68,15 @@ impl CrashParts {
         // One of both was logged without a stack trace.
         if self.place.is_empty() != other.place.is_empty() {
             return !self.error.is_empty();
+        }
+
+        // One reason may be there by chance, but two different ones show two crashes.
+        if let (Some(own), Some(others)) = (&self.last_words, &other.last_words)
+            && own.has_reason
+            && others.has_reason
+            && own.context != others.context
+        {
+            return false;
         }
 
         // A digest may hold only a context.
