@@ -17,7 +17,7 @@ use crate::disk::{DiskCommand, LostData, Torn, WatchCommand};
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{may_lose_several, Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, may_lose_several};
 use crate::join::run_all;
 use crate::moments::{Aim, Moment};
 use crate::random::Random;
