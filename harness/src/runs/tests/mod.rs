@@ -89,7 +89,13 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
     let combine = |(command, first, second, edit, outcome, why)| {
         (Combination::new(command, first, second, edit), outcome, why)
     };
-    rows.map(combine).into()
+    let mut chosen = Vec::from(rows.map(combine));
+
+    // With the slow store, the crash ends each run before a fault has lasted for the limit.
+    let hiding = Combination::new(Night, CrashesWhileCutOff, Some(NeverFailsOver), Comment);
+    let hiding = Combination { is_slow: true, ..hiding };
+    chosen.push((hiding, Red, "the crash of one node does not explain the silence of the others"));
+    chosen
 }
 
 /// What judges the edited code.

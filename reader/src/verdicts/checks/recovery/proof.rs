@@ -6,6 +6,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::{NodeId, Outcome};
+use records::plan::PlanRecord;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
@@ -178,6 +179,7 @@ pub(super) fn add_reasons(check: &mut Check, facts: &Facts<'_>, delays: &[Delay]
 /// Returns the failures of a period. Without a claimed limit, only a delay that lasted until the run ended is one.
 pub(super) fn failures(
     facts: &Facts<'_>,
+    plan: Option<&PlanRecord>,
     period: CalmPeriod,
     delays: &[Delay],
     reads: &[&str],
@@ -186,11 +188,24 @@ pub(super) fn failures(
     for (reason, mut delays) in by_reason(facts, delays) {
         delays.retain(|delay| {
             let is_final = period.to.is_none() && !delay.wait.has_ended;
-            (facts.recovery_claimed || is_final) && !stalls::follows_crash(facts, delay)
+            facts.recovery_claimed || is_final
         });
-        if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
-            let failure = stalls::failure(facts, period, reason, &delays, reads);
+        let (mut after_crash, unexplained): (Vec<_>, Vec<_>) =
+            delays.into_iter().partition(|delay| stalls::follows_crash(facts, delay));
+        after_crash
+            .retain(|delay| plan.is_some_and(|plan| stalls::breaks_claim(facts, plan, delay)));
+
+        if let Some(Check { verdict, message, .. }) = judge(facts, period, &unexplained, &[]) {
+            let failure = stalls::failure(facts, period, reason, &unexplained, reads);
             failures.push(DistinctFailure { verdict, headline: message, ..failure });
+        } else if let Some(Check { message, .. }) = judge(facts, period, &after_crash, &[]) {
+            // The crash may have come before the others were ready to take over. But it must not hide a second bug.
+            let failure = stalls::failure(facts, period, reason, &after_crash, reads);
+            failures.push(DistinctFailure {
+                verdict: Verdict::Unknown,
+                headline: message,
+                ..failure
+            });
         }
     }
     failures
