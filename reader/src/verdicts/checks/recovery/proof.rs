@@ -188,24 +188,13 @@ pub(super) fn failures(
     for (reason, mut delays) in by_reason(facts, delays) {
         delays.retain(|delay| {
             let is_final = period.to.is_none() && !delay.wait.has_ended;
-            facts.recovery_claimed || is_final
+            let breaks_claim = plan.is_some_and(|plan| stalls::breaks_claim(facts, plan, delay));
+            let is_explained = stalls::follows_crash(facts, delay) && !breaks_claim;
+            (facts.recovery_claimed || is_final) && !is_explained
         });
-        let (mut after_crash, unexplained): (Vec<_>, Vec<_>) =
-            delays.into_iter().partition(|delay| stalls::follows_crash(facts, delay));
-        after_crash
-            .retain(|delay| plan.is_some_and(|plan| stalls::breaks_claim(facts, plan, delay)));
-
-        if let Some(Check { verdict, message, .. }) = judge(facts, period, &unexplained, &[]) {
-            let failure = stalls::failure(facts, period, reason, &unexplained, reads);
+        if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
+            let failure = stalls::failure(facts, period, reason, &delays, reads);
             failures.push(DistinctFailure { verdict, headline: message, ..failure });
-        } else if let Some(Check { message, .. }) = judge(facts, period, &after_crash, &[]) {
-            // The crash may have come before the others were ready to take over. But it must not hide a second bug.
-            let failure = stalls::failure(facts, period, reason, &after_crash, reads);
-            failures.push(DistinctFailure {
-                verdict: Verdict::Unknown,
-                headline: message,
-                ..failure
-            });
         }
     }
     failures
