@@ -50,10 +50,10 @@ impl FailureRate {
         self.failures >= 2
     }
 
-    /// Returns whether replays with this rate need no help from runs with other seeds. Those are less like further
-    /// replays, and mostly fail far less often.
-    pub(crate) fn stands_alone(self) -> bool {
-        self.failures >= Self::ENOUGH_FAILURES
+    /// Returns whether replays with this rate count in place of runs with `other_seeds`. The passes of those say little
+    /// about further replays, because their seeds may be unable to fail.
+    pub(crate) fn replaces(self, other_seeds: Self) -> bool {
+        self.failures >= Self::ENOUGH_FAILURES && other_seeds.failures < other_seeds.runs
     }
 
     /// Returns the chance that all failures fall among these runs and none among `passes` more, although nothing has

@@ -258,7 +258,9 @@ impl KeptTrials {
     fn with_setup(&self, setup: &Played) -> Vec<&KeptTrial> {
         let mut trials =
             Vec::from_iter(self.trials.iter().filter(|trial| trial.setup.is_like(setup)));
-        if setup.is_own_plan() && self.attempts().stands_alone() {
+        let other_seeds = trials.iter().filter(|trial| !trial.is_replay());
+        let other_seeds = FailureRate::of(other_seeds.map(|trial| trial.outcome));
+        if setup.is_own_plan() && self.attempts().replaces(other_seeds) {
             trials.retain(|trial| trial.is_replay());
         }
         trials

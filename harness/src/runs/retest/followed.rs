@@ -124,7 +124,7 @@ impl FollowedFailure {
         let retests = trials.of_retests();
         let of_replays = retests.rate(&Played::default());
         let counts = RunCounts {
-            before: if of_replays.stands_alone() { of_replays } else { before + of_replays },
+            before: if of_replays.replaces(before) { of_replays } else { before + of_replays },
             latest: retests.latest_failing_rate(&Played::default()),
             attempts: retests.attempts(),
             is_of_old_code: settings.is_of_old_code,

@@ -437,3 +437,15 @@ fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
     play(&mut lucky, |_, _| "");
     assert_eq!(statuses(&lucky), [Unknown], "these files are known to have the failure");
 }
+
+#[test]
+fn a_series_in_which_every_run_failed_counts_beside_the_replays() {
+    let series = Series::of("a");
+    series.measure(|_, _| "a");
+
+    let settings = RetestSettings::of_version("new");
+    let of_run = RunRetest::new(&series.runs[0].folder, &[crash("a")], &crash("a"), &settings);
+    for before in [of_run.counts().before, series.retest("new").results()[0].counts.before] {
+        assert_eq!(before, FailureRate { failures: 5, runs: 5 }, "the run and its four replays");
+    }
+}
