@@ -10,6 +10,7 @@ use crate::args::Shard;
 use history::shell_word;
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
+use reader::verdicts::failures::Reach;
 use records::values::text::shell_path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -363,7 +364,7 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
 }
 
 /// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
-/// check reached no verdict.
+/// check reached no verdict, or that no node ever takes over.
 fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
     let mut gaps = BTreeSet::new();
     for CombinationRuns { command, runs } in combinations {
@@ -377,6 +378,15 @@ fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
             } else if is_workload && is_untested {
                 gaps.insert(format!("the check {check} decided no run of `{command}`"));
             }
+        }
+
+        let reaches = || runs.iter().filter_map(|run| run.reach.as_ref());
+        let has_seen_failover = reaches().any(|reach| reach.failover() == Some(true));
+        if !has_seen_failover && reaches().any(Reach::is_silent_after_crash) {
+            gaps.insert(format!(
+                "no run of `{command}` saw a failover, and the cluster took no more writes after a known crash; \
+                 fix that crash, or give the runs more seeds or time"
+            ));
         }
     }
     gaps

@@ -289,6 +289,33 @@ fn a_majority_that_lacks_a_crashed_node_need_not_serve() {
 }
 
 #[test]
+fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
+    let after_crashes = |system: Simulation, crashes: &[(u32, u16)]| {
+        let mut system = system.schedule(&fault_of_n1(1, 1, "fault = 'pause'"));
+        for &(second, node) in crashes {
+            system = system.at(SECOND * second, move |cluster| cluster.crash(NodeId(node), "bug"));
+        }
+        system.run("--time 16s").expect(Exit::Invalid)
+    };
+
+    for (system, crashes, is_noted, why) in [
+        (without_failover(LIMIT), &[(4, 1)][..], true, "no node takes over"),
+        (without_failover(LIMIT), &[(4, 1), (7, 2)], true, "the second crash came too late"),
+        (Simulation::of_file(LIMIT), &[(4, 1)], false, "the others serve"),
+        (Simulation::of_file(LIMIT), &[(4, 1), (4, 2)], false, "a majority has crashed"),
+        (Simulation::of_file(LIMIT), &[(4, 1), (7, 2)], false, "the first node is still down"),
+        (without_failover("probe = 'x'"), &[(4, 1)], false, "there is no limit"),
+    ] {
+        let run = after_crashes(system, crashes);
+        let facts = &run.check("recovery").facts;
+        assert_eq!(facts.contains_key("silent_after_crash"), is_noted, "{why}");
+
+        let failures = reader::verdicts::failures::failures(run.verdict());
+        assert!(failures.iter().all(|failure| failure.id().starts_with("crash-")), "{why}");
+    }
+}
+
+#[test]
 fn the_others_are_asked_even_if_every_client_waits_for_the_lost_node() {
     let pin_to_last_node = |plan: &mut Plan| {
         plan.clients =

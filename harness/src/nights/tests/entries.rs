@@ -1,7 +1,7 @@
 //! Tests which failures an entry of `[[known]]` accepts: by its conditions, and by the id of an earlier release.
 
 use super::*;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Signature};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach, Signature};
 use records::RunFolder;
 use serde_json::json;
 
@@ -371,6 +371,24 @@ fn shards_of_different_builds_may_have_different_source_lines() {
 
         let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
         let result = judged(&merged, &[]);
+        assert!(result.starts_with(verdict), "{why}: {result}");
+    }
+}
+
+#[test]
+fn a_known_crash_does_not_hide_that_no_node_takes_over() {
+    let with_recovery = |fact: &str| {
+        let recovery = Check::new("recovery", Verdict::Valid, "").fact(fact, true);
+        let reach = Reach::of(&VerdictDocument::of("", vec![recovery]));
+        RunRecord { reach: Some(reach), ..panicked_in(&[12]) }
+    };
+    let entries = entry(&id(&panicked_in(&[12])), "");
+    for (facts, verdict, why) in [
+        (["silent_after_crash", "other"], "unknown", "no run saw a failover"),
+        (["silent_after_crash", "failover_seen"], "valid", "another run saw one"),
+        (["other", "other"], "valid", "the cluster has served after the crash"),
+    ] {
+        let result = judged(&with_entries(&entries, facts.map(with_recovery).into()), &[]);
         assert!(result.starts_with(verdict), "{why}: {result}");
     }
 }

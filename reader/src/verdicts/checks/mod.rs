@@ -87,7 +87,7 @@ fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
 fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan_with_clients()?;
     let shards = evidence.further.shards.as_deref().unwrap_or_default();
-    let calm = recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, Some(plan));
+    let calm = recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, &plan.kinds);
     Some(recovery::failover::add_to(calm, evidence, plan))
 }
 

@@ -238,10 +238,7 @@ fn the_reads_of_a_users_workload_do_not_count_as_writes() {
     let facts = Facts { functions: &["put", "get"], ..facts(&history, &faults, &end, &[]) };
     let mut properties = workloads::Properties::DEFAULT;
     properties.reads = &["get"];
-    assert_ne!(
-        super::recovery::recovery_of(&facts, &properties, &[], None).verdict,
-        Verdict::Valid
-    );
+    assert_ne!(super::recovery::recovery_of(&facts, &properties, &[], &[]).verdict, Verdict::Valid);
 }
 
 #[test]

@@ -104,6 +104,8 @@ pub(crate) const SANITIZER: FactKey<bool> = FactKey::new("sanitizer");
 pub(crate) const BROKEN_RULE: FactKey<String> = FactKey::new("broken_rule");
 /// Whether the other nodes were seen to serve without the leader. Absent if the system does not claim that.
 pub(crate) const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
+/// Present if no write has succeeded since a crash that the system claims to survive.
+pub(crate) const SILENT_AFTER_CRASH: FactKey<bool> = FactKey::new("silent_after_crash");
 /// A shorter text than the message, if exhibits show the details.
 pub(crate) const HEADLINE: FactKey<String> = FactKey::new("headline");
 /// The codes or symptoms of the failures that differ from the first.

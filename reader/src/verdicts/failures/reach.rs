@@ -61,6 +61,9 @@ pub struct Reach {
     /// Whether the other nodes served without the leader. Runs of 0.8.0 and earlier did not look.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_seen_failover: bool,
+    /// Whether no write has succeeded since a crash that the system claims to survive.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_silent_after_crash: bool,
     pub(crate) failures: Vec<DistinctFailure>,
 }
 
@@ -97,14 +100,15 @@ impl Reach {
 
         let untested = document.checks.iter().filter_map(|check| check.get(UNTESTED_KINDS));
         let untested_kinds = untested.flatten().collect();
-        let failover = named(CheckName::Recovery).and_then(|check| check.get(fact::FAILOVER_SEEN));
-        let has_seen_failover = failover == Some(true);
+        let recovery = named(CheckName::Recovery);
+        let holds = |key| recovery.and_then(|check| check.get(key)) == Some(true);
         Self {
             classes,
             is_covered,
             checks,
             untested_kinds,
-            has_seen_failover,
+            has_seen_failover: holds(fact::FAILOVER_SEEN),
+            is_silent_after_crash: holds(fact::SILENT_AFTER_CRASH),
             failures: failures(document),
         }
     }
@@ -118,6 +122,11 @@ impl Reach {
     pub fn failover(&self) -> Option<bool> {
         let is_untested = self.untested_kinds.contains(&FailureKind::Reason(Reason::NoFailover));
         (self.has_seen_failover || is_untested).then_some(self.has_seen_failover)
+    }
+
+    #[doc(hidden)]
+    pub fn is_silent_after_crash(&self) -> bool {
+        self.is_silent_after_crash
     }
 
     /// Marks a replay that `--time` ended early. The verdict does not record that limit.

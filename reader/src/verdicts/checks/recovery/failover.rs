@@ -4,6 +4,7 @@
 //! after the limit. Any other long silence, and a run without a failover, gets a warning.
 
 use super::absences::{Absence, Finder, Silence};
+use super::after_crash;
 use super::proof::doubt_of_load;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
@@ -70,6 +71,9 @@ pub(in crate::verdicts) fn add_to(
     }
 
     check.set(fact::FAILOVER_SEEN, is_seen);
+    if after_crash::stays_silent(&evidence.facts, plan, &claim, SHORTEST_SILENCE.min(claim.limit)) {
+        check.set(fact::SILENT_AFTER_CRASH, true);
+    }
     if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
         check.push(UNTESTED_KINDS, FailureKind::Reason(Reason::NoFailover));
     }

@@ -5,9 +5,11 @@
 //!
 //! `conflicts` finds a time in which nothing was committed, although no answer was wrong.
 //!
-//! `absences` finds the times in which a minority was away, and `failover` judges them.
+//! `absences` finds the times in which a minority was away, and `failover` judges them. `after_crash` finds a silence
+//! that began with a crash.
 
 mod absences;
+mod after_crash;
 mod conflicts;
 pub(super) mod failover;
 mod proof;
@@ -24,7 +26,6 @@ use crate::verdicts::{Check, CheckName, Verdict, fact};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::KindProfile;
-use records::plan::PlanRecord;
 use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
@@ -35,22 +36,21 @@ use workloads::Properties;
 /// Checks that the system recovered within its limit in every calm period. The verdict is unknown if a busy machine
 /// explains a delay, the run ended too soon, no operation was invoked, or the system states no limit.
 pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
-    recovery_of(facts, &facts.properties(), &[], None)
+    recovery_of(facts, &facts.properties(), &[], &[])
 }
 
 /// Judges every calm period of the run, and reports the worst. Unlike [`recovery`], this takes the `properties` of
-/// any workload, the lines of `shards.jsonl`, and the `plan` with the kinds of nodes and the losses that they survive.
+/// any workload and the lines of `shards.jsonl`. `kinds` is empty if all nodes are alike.
 pub(super) fn recovery_of(
     facts: &Facts<'_>,
     properties: &Properties,
     shards: &[ShardRecord],
-    plan: Option<&PlanRecord>,
+    kinds: &[KindProfile],
 ) -> Check {
     let mut observations = facts.observations.to_vec();
     observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, properties.reads));
     let facts = &Facts { observations: &observations, ..*facts };
 
-    let kinds = plan.map_or(&[][..], |plan| &plan.kinds);
     let claim = claim(facts, properties, kinds);
     let machine = replay::replay(facts, claim.clone(), shards);
     let required = required(facts, properties, &machine);
@@ -59,7 +59,7 @@ pub(super) fn recovery_of(
     let mut late = Vec::new();
     for (period, delays) in periods.clone() {
         if let Some(check) = proof::judge(facts, *period, delays, &required) {
-            late.push((check, proof::failures(facts, plan, *period, delays, properties.reads)));
+            late.push((check, proof::failures(facts, *period, delays, properties.reads)));
         }
     }
 

@@ -6,7 +6,6 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::{NodeId, Outcome};
-use records::plan::PlanRecord;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
@@ -179,7 +178,6 @@ pub(super) fn add_reasons(check: &mut Check, facts: &Facts<'_>, delays: &[Delay]
 /// Returns the failures of a period. Without a claimed limit, only a delay that lasted until the run ended is one.
 pub(super) fn failures(
     facts: &Facts<'_>,
-    plan: Option<&PlanRecord>,
     period: CalmPeriod,
     delays: &[Delay],
     reads: &[&str],
@@ -188,9 +186,7 @@ pub(super) fn failures(
     for (reason, mut delays) in by_reason(facts, delays) {
         delays.retain(|delay| {
             let is_final = period.to.is_none() && !delay.wait.has_ended;
-            let breaks_claim = plan.is_some_and(|plan| stalls::breaks_claim(facts, plan, delay));
-            let is_explained = stalls::follows_crash(facts, delay) && !breaks_claim;
-            (facts.recovery_claimed || is_final) && !is_explained
+            (facts.recovery_claimed || is_final) && !stalls::follows_crash(facts, delay)
         });
         if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
             let failure = stalls::failure(facts, period, reason, &delays, reads);

@@ -3,8 +3,7 @@
 use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
 use crate::verdicts::failures::DistinctFailure;
-use history::{Nanos, NodeId, Operation, Outcome};
-use records::plan::PlanRecord;
+use history::{Nanos, Operation, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, time_between};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
@@ -146,32 +145,12 @@ pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, reads: &[
 
 /// Returns whether a node that had crashed was down before a delay reached its limit. The crash may explain the delay.
 pub(super) fn follows_crash(facts: &Facts<'_>, delay: &Delay) -> bool {
-    let mut crashes = crashes_without_return(facts, delay);
-    crashes.any(|(time, _)| time_between(delay.wait.from, time) < facts.recovery_limit)
-}
-
-/// Returns whether no node took a write for the whole limit, although the system claims to serve without the nodes
-/// that had crashed.
-pub(super) fn breaks_claim(facts: &Facts<'_>, plan: &PlanRecord, delay: &Delay) -> bool {
-    let lacks_writes =
-        matches!(delay.duty, Duty::Serve(Service::Change) | Duty::KeepServing(Service::Change));
-    let is_late = plan.failover_limit().is_some_and(|limit| delay.wait.length() >= limit);
-    let down = BTreeSet::from_iter(crashes_without_return(facts, delay).map(|(_, node)| node));
-    lacks_writes && is_late && plan.survives_without(&Vec::from_iter(down))
-}
-
-/// Returns the time and the node of each crash from which the node had not returned when a delay began.
-fn crashes_without_return(
-    facts: &Facts<'_>,
-    delay: &Delay,
-) -> impl Iterator<Item = (Nanos, NodeId)> {
-    let crashes = facts.observations.iter().filter_map(Observation::crash);
-    crashes.map(|crash| (crash.time, crash.node)).filter(|(time, crashed)| {
+    facts.observations.iter().filter_map(Observation::crash).any(|crash| {
         let has_returned = facts.observations.iter().any(|seen| {
-            let is_ready = seen.what == Observed::Ready { node: *crashed };
-            is_ready && (*time..=delay.wait.from).contains(&seen.time)
+            let is_ready = matches!(seen.what, Observed::Ready { node } if node == crash.node);
+            is_ready && (crash.time..=delay.wait.from).contains(&seen.time)
         });
-        !has_returned
+        !has_returned && time_between(delay.wait.from, crash.time) < facts.recovery_limit
     })
 }
 

@@ -125,7 +125,7 @@ impl Run {
     }
 
     fn check(&self) -> Check {
-        self.judge(|facts| recovery_of(facts, &Properties::DEFAULT, &self.shards, None))
+        self.judge(|facts| recovery_of(facts, &Properties::DEFAULT, &self.shards, &[]))
     }
 
     fn state(&self) -> RecoveryState {

@@ -12,7 +12,7 @@ fn follower(answer: &'static str, answer_of_n2: &'static str) -> Run {
 fn an_unknown_redirect_counts_as_a_redirect() {
     let result = |run: Run| {
         run.judge(|facts| {
-            recovery_of(&Facts { own_clients: false, ..*facts }, &Properties::DEFAULT, &[], None)
+            recovery_of(&Facts { own_clients: false, ..*facts }, &Properties::DEFAULT, &[], &[])
                 .verdict
         })
     };
