@@ -48,11 +48,13 @@ pub(super) struct FollowedFailure {
     pub(super) time_to_outlast: Option<Duration>,
 }
 
-/// A failed run that had a failure or tested for it, and what its replays say about that failure.
+/// A failed run, and what its replays say about one failure.
 struct RelevantRun {
     /// The position among the runs.
     run: usize,
     has_failure: bool,
+    /// Whether the run had the failure or tested for it. Otherwise a pass of its replay says nothing.
+    has_tested: bool,
     sought: SoughtFailure,
     failures: usize,
     passes: usize,
@@ -186,6 +188,9 @@ impl FollowedFailure {
             result.example = Some(run.clone());
         }
         let (Some(relevant), Some(original)) = (relevant, &replayed.original) else { return false };
+        if !relevant.has_tested && outcome != TrialOutcome::Failed {
+            return false;
+        }
         result.watch_for_successor(reach.failures());
 
         // A replay that was cut for another failure may end before this one was due in some run. Its pass does not
@@ -279,7 +284,7 @@ impl FollowedFailure {
 }
 
 impl RelevantRun {
-    /// Returns the run if it is relevant to the `followed` failure, about which it had this `outcome`.
+    /// Returns `None` unless the run has failed. `outcome` is what it says about the `followed` failure.
     fn new(
         position: usize,
         run: &PastRun,
@@ -298,10 +303,10 @@ impl RelevantRun {
         // A missed write may have been this failure, so its run is replayed too.
         let has_failure =
             own.is_some() || found.iter().any(|seen| is_listed_as(seen, &followed.failure));
-        let has_tested = outcome == TrialOutcome::Passed && run.has_failed();
-        (has_failure || has_tested).then_some(Self {
+        run.has_failed().then_some(Self {
             run: position,
             has_failure,
+            has_tested: has_failure || outcome == TrialOutcome::Passed,
             sought,
             failures: 0,
             passes: 0,
@@ -324,7 +329,7 @@ impl RelevantRun {
     }
 
     fn expected_passes(&self, runs: &[ReplayedRun]) -> usize {
-        self.passes + runs[self.run].running
+        if self.has_tested { self.passes + runs[self.run].running } else { 0 }
     }
 
     fn is_given_up(&self, runs: &[ReplayedRun]) -> bool {

@@ -27,9 +27,10 @@ fn crash(error: &str) -> DistinctFailure {
 }
 
 /// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
-/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes.
+/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes, and `cut` for a run that
+/// ended before it had tested anything.
 fn document(words: &str) -> VerdictDocument {
-    let failures = words.split_whitespace().filter(|word| *word != "slow");
+    let failures = words.split_whitespace().filter(|word| !["slow", "cut"].contains(word));
     let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
     let answers =
         kinds.iter().map(|kind| DistinctFailure::of_answer_kind((*kind).to_owned().into()));
@@ -39,10 +40,11 @@ fn document(words: &str) -> VerdictDocument {
         check.set_failures(found);
         check
     };
+    let coverage = if words.contains("cut") { Verdict::Unknown } else { Verdict::Valid };
     let checks = vec![
         check("linearizable", answers.collect()),
         check("crashes", errors.iter().map(|error| crash(&error.replace('~', " "))).collect()),
-        check("coverage", Vec::new()),
+        Check::new("coverage", coverage, ""),
     ];
 
     let mut document = VerdictDocument::of("", checks);
@@ -423,19 +425,31 @@ fn a_replay_whose_data_has_left_the_simulated_disk_does_not_pass() {
 
 #[test]
 fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
-    let series = Series::of("a, a, a, a, b");
-    let only_a = || {
-        let settings = RetestSettings::of_version("new");
-        SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings)
-    };
+    // The other failure may have ended its run before this one was due.
+    for runs in ["a, a, a, a, b", "a, a, a, a, b cut"] {
+        let series = Series::of(runs);
+        let only_a = || {
+            let settings = RetestSettings::of_version("new");
+            SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings)
+        };
 
-    let mut retest = only_a();
-    play(&mut retest, |run, _| if run == 4 { "a" } else { "" });
-    assert_eq!(statuses(&retest), [NotFixed], "the run of the other failure is replayed too");
+        let mut retest = only_a();
+        play(&mut retest, |run, _| if run == 4 { "a" } else { "" });
+        assert_eq!(statuses(&retest), [NotFixed], "{runs}: the last run is replayed too");
 
-    let mut lucky = only_a();
-    play(&mut lucky, |_, _| "");
-    assert_eq!(statuses(&lucky), [Unknown], "these files are known to have the failure");
+        let mut lucky = only_a();
+        play(&mut lucky, |_, _| "");
+        assert_eq!(statuses(&lucky), [Unknown], "{runs}: these files are known to fail");
+    }
+}
+
+#[test]
+fn the_replay_of_a_run_that_never_tested_for_a_failure_is_no_pass() {
+    let series = Series::of("a, a, a, a, b cut");
+    let settings = RetestSettings::of_version("new");
+    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
+    let replays = play(&mut retest, |_, _| "");
+    assert_eq!((replays, retest.results()[0].counts.passes), (7, 6));
 }
 
 #[test]
