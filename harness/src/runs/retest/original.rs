@@ -1,6 +1,7 @@
 //! Decides whether a replay has done what its original did. Otherwise its pass says nothing.
 
 use crate::batch::Played;
+use faults::class_name;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging;
@@ -54,6 +55,14 @@ impl Original {
         if replay.limits.iter().any(|limit| !self.limits.contains(limit)) {
             return Some(
                 "the replays met a limit of the simulation that the original did not; their reports name it",
+            );
+        }
+        // A run notes only the first such file, so an edit may have moved a further one there.
+        if replay.limits.contains(&Limit::OutsideData)
+            && failure.faults_before.contains(class_name::POWER_LOSS)
+        {
+            return Some(
+                "the power losses of the replays spared a file outside {data}; their reports name it",
             );
         }
 

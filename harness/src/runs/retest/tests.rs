@@ -424,6 +424,19 @@ fn a_replay_whose_data_has_left_the_simulated_disk_does_not_pass() {
 }
 
 #[test]
+fn a_power_loss_that_spares_a_file_shows_no_fix_even_if_the_original_did_so() {
+    let series = Series::of("a");
+    let run = &series.runs[0].folder;
+    LimitNote::of_run(Limit::OutsideData, "").append_to(&run.limits()).unwrap();
+
+    let original = original::Original::read(run);
+    for (class, passes) in [("power-loss", false), ("partition", true)] {
+        let failure = DistinctFailure { faults_before: [class.to_owned()].into(), ..crash("a") };
+        assert_eq!(original.shortfall(&failure, run, &document("")).is_none(), passes, "{class}");
+    }
+}
+
+#[test]
 fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
     // The other failure may have ended its run before this one was due.
     for runs in ["a, a, a, a, b", "a, a, a, a, b cut"] {
