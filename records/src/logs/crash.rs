@@ -80,6 +80,11 @@ pub fn is_error_record(line: &str) -> Option<bool> {
     }
 }
 
+/// Returns whether a line is a record whose level says that the program ends.
+pub fn is_fatal_record(line: &str) -> bool {
+    logged_error::is_fatal(line)
+}
+
 /// Returns whether these lines have a frame that names a function of the program's own code.
 pub fn names_function(lines: &[&str]) -> bool {
     !frames::own(&frames::read(lines, 0)).is_empty()

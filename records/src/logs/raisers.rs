@@ -13,8 +13,9 @@ const LOGGER_METHODS: [&str; 4] = ["panic", "dpanic", "fatal", "critical"];
 const HELPER_VERBS: [&str; 3] = ["assert", "must", "require"];
 /// These words begin the name of a helper only before a general object: `checkState` is one, and `checkQuorum` is not.
 const CHECKING_VERBS: [&str; 3] = ["check", "ensure", "verify"];
-const GENERAL_OBJECTS: &str = "arg argument cond condition die eq equal err error fail fatal false ge greater gt \
-    invariant le less lt ne nil no not null ok or panic precondition state that true";
+const GENERAL_OBJECTS: &str = "abort and arg argument assert cond condition crash die eq equal equals err errno error \
+    exit fail failed failure fatal false ge greater gt halt if impl internal invariant is le less lt ne nil no not null \
+    ok or panic precondition raise rc result state status success that throw true";
 /// The words of which the names of other helpers are made.
 const HELPER_WORDS: &str = "abort and assert assertion bail bug check cond crash die do ensure eq equal err error \
     exit expect fail failed failure fatal give halt handle if impl internal invariant is log new nil no not null ok on \

@@ -343,9 +343,14 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
             ),
             "the reason only has a word of the network",
         ),
+        (
+            format!("12:00:01 FATAL cannot %: broken pipe\n{}", go_panic("fatal error", "db.run")),
+            "the process dies of a lost peer",
+        ),
         (traceback(&helper, "Broken: invariant"), "one function calls a helper twice"),
         (go_panic("EOF", "db.fail db.checkState db.% db.run"), "a verb names the helper"),
         (go_panic("EOF", "db.fail db.check_le db.% db.run"), "the helper compares any values"),
+        (go_panic("EOF", "db.die db.check_failed db.% db.run"), "the helper reports any check"),
         (
             "12:00:01 ERROR cannot %\n12:00:01 INFO stopping raft\nwrapper: removing the socket"
                 .into(),

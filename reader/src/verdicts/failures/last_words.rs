@@ -6,7 +6,7 @@
 //! line too few gives two crashes one id.
 
 use super::shape::{shape, source_lines};
-use records::logs::crash::{is_error_record, is_general_word};
+use records::logs::crash::{is_error_record, is_fatal_record, is_general_word};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -124,10 +124,12 @@ impl<'a> OutputLine<'a> {
         self.is_detail && (has_place || self.text.trim_start().starts_with("at "))
     }
 
-    /// Returns whether this is a record of a failed connection. Under faults, a process logs these at any time.
+    /// Returns whether this is a record of a failed connection that the process survives. Under faults, it logs these at
+    /// any time.
     pub(super) fn reports_lost_peer(&self) -> bool {
         let text = self.text.to_lowercase();
-        self.is_record && SOCKET_ERRORS.split('|').any(|part| text.contains(part))
+        let is_of_socket = SOCKET_ERRORS.split('|').any(|part| text.contains(part));
+        self.is_record && is_of_socket && !is_fatal_record(self.text)
     }
 
     fn reports_progress(&self) -> bool {
