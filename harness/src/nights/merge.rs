@@ -32,16 +32,16 @@ pub(crate) fn merge(
 
     let count = first.shard.count;
     let mut header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
+    let has_other_files = shards.values().any(|shard| shard.header.files != first.files);
     if shards.values().any(|shard| shard.header.commit != first.commit) {
         announce(false, "Warning", "the shards tested different commits, so the night names none");
         header.commit = None;
-        header.files.clear();
-    } else if shards.values().any(|shard| shard.header.files != first.files) {
+    } else if has_other_files {
         announce(false, "Warning", "the shards tested different files, programs or libraries");
-        // The builds of one commit differ between machines, but have the same source lines.
-        if header.commit.is_none() {
-            header.files.clear();
-        }
+    }
+    // The builds of one commit differ between machines, but have the same source lines.
+    if has_other_files && header.commit.is_none() {
+        header.files.clear();
     }
 
     let total_runs = shards.values().map(|shard| shard.runs.len()).sum();

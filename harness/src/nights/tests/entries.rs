@@ -355,7 +355,8 @@ fn shards_of_different_builds_may_have_different_source_lines() {
         ([None, None], ["a", "b"], &[31], "valid", "the line may have moved"),
         ([None, None], ["a", "b"], &[12, 31], "invalid", "one run has one build"),
         ([Some("c1"), Some("c1")], ["a", "b"], &[31], "invalid", "both have built one commit"),
-        ([Some("c1"), Some("c2")], ["a", "a"], &[31], "unknown", "no commit had all runs"),
+        ([Some("c1"), None], ["a", "a"], &[31], "invalid", "the same files need no commit"),
+        ([Some("c1"), Some("c2")], ["a", "b"], &[31], "unknown", "no commit had all runs"),
     ] {
         let shards = tempfile::tempdir().unwrap();
         let results = tempfile::tempdir().unwrap();
