@@ -188,10 +188,10 @@ impl FollowedFailure {
             result.example = Some(run.clone());
         }
         let (Some(relevant), Some(original)) = (relevant, &replayed.original) else { return false };
+        result.watch_for_successor(reach.failures());
         if !relevant.has_tested && outcome != TrialOutcome::Failed {
             return false;
         }
-        result.watch_for_successor(reach.failures());
 
         // A replay that was cut for another failure may end before this one was due in some run. Its pass does not
         // count, so its failure must not raise the rate either. It is kept only to mark a new version as failing.
@@ -245,6 +245,13 @@ impl FollowedFailure {
             ..self.result.counts
         };
         counts.wants_measurement(sum(&|relevant| runs[relevant.run].running))
+    }
+
+    /// Returns how long a replay of the run at `position` must work. `None` if it must play the whole plan, because the
+    /// failure may lie in a part that the run never reached.
+    pub(super) fn needed_work(&self, position: usize) -> Option<Duration> {
+        let relevant = self.relevant_runs.iter().find(|relevant| relevant.run == position)?;
+        if relevant.has_tested { self.time_to_outlast } else { None }
     }
 
     /// Returns whether it is the turn of the run at `position` to test for this failure.

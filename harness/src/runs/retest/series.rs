@@ -107,7 +107,7 @@ impl SeriesRetest {
         let run = &self.runs[position];
         let mut limit = Duration::ZERO;
         for failure in self.followed.iter().filter(|failure| failure.wants(position, &self.runs)) {
-            limit = limit.max(failure.time_to_outlast?);
+            limit = limit.max(failure.needed_work(position)?);
         }
         (run.may_end_early && saves_time(&run.past.folder, limit)).then_some(limit)
     }

@@ -457,6 +457,25 @@ fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
 }
 
 #[test]
+fn a_run_that_never_tested_for_a_failure_is_replayed_whole_and_may_show_its_successor() {
+    let series = Series::of("a, a, a, a, b cut");
+    let settings = RetestSettings::of_version("new");
+    let mut followed = followed::FollowedFailure::new(
+        &series.runs,
+        &series.runs[0].system,
+        &crash("a"),
+        &settings,
+    );
+    let early = Some(Duration::from_secs(9));
+    followed.time_to_outlast = early;
+    assert_eq!((followed.needed_work(0), followed.needed_work(4)), (early, None));
+
+    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
+    play(&mut retest, |run, _| if run == 4 { "c" } else { "" });
+    assert_eq!(statuses(&retest), [Unknown, AlsoFound], "the crash may have got another message");
+}
+
+#[test]
 fn the_replay_of_a_run_that_never_tested_for_a_failure_is_no_pass() {
     let series = Series::of("a, a, a, a, b cut");
     let settings = RetestSettings::of_version("new");
