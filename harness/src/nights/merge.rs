@@ -39,8 +39,12 @@ pub(crate) fn merge(
     } else if has_other_files {
         announce(false, "Warning", "the shards tested different files, programs or libraries");
     }
-    // The builds of one commit differ between machines, but have the same source lines.
-    if has_other_files && header.commit.is_none() {
+
+    // The builds of one commit differ between machines, but have the same source lines. A command that compiles the
+    // server has the same files in two commits.
+    let commits = shards.values().filter_map(|shard| shard.header.commit.as_ref());
+    let has_other_commits = BTreeSet::from_iter(commits).len() > 1;
+    if has_other_commits || (has_other_files && header.commit.is_none()) {
         header.files.clear();
     }
 
@@ -51,8 +55,7 @@ pub(crate) fn merge(
     writer.append(JournalLine::End)?;
 
     // If a machine has not run tonight, its folder may still hold the shard of an earlier night.
-    let commits = shards.values().filter_map(|shard| shard.header.commit.as_ref());
-    if BTreeSet::from_iter(commits).len() > 1 {
+    if has_other_commits {
         let why = "the shards tested different commits, so no commit had all runs";
         writer.append(JournalLine::Gap(why.to_owned()))?;
     }
