@@ -366,6 +366,11 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
 /// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
 /// check reached no verdict, or that no node ever takes over.
 fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
+    let all_runs = combinations.iter().flat_map(|combination| &combination.runs);
+    let with_failover =
+        all_runs.filter(|run| run.reach.as_ref().and_then(Reach::failover) == Some(true));
+    let systems_with_failover = BTreeSet::from_iter(with_failover.map(|run| &run.system));
+
     let mut gaps = BTreeSet::new();
     for CombinationRuns { command, runs } in combinations {
         let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
@@ -380,12 +385,12 @@ fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
             }
         }
 
-        let reaches = || runs.iter().filter_map(|run| run.reach.as_ref());
-        let has_seen_failover = reaches().any(|reach| reach.failover() == Some(true));
-        if !has_seen_failover && reaches().any(Reach::is_silent_after_crash) {
+        let mut silent =
+            runs.iter().filter(|run| run.reach.as_ref().is_some_and(Reach::is_silent_after_crash));
+        if silent.any(|run| !systems_with_failover.contains(&run.system)) {
             gaps.insert(format!(
-                "no run of `{command}` saw a failover, and the cluster took no more writes after a known crash; \
-                 fix that crash, or give the runs more seeds or time"
+                "no write succeeded after a known crash in `{command}`, and no run of that system saw a failover; \
+                 fix the crash, or add runs that kill, pause or cut off the leader"
             ));
         }
     }

@@ -356,7 +356,7 @@ fn shards_of_different_builds_may_have_different_source_lines() {
         ([None, None], ["a", "b"], &[12, 31], "invalid", "one run has one build"),
         ([Some("c1"), Some("c1")], ["a", "b"], &[31], "invalid", "both have built one commit"),
         ([Some("c1"), None], ["a", "a"], &[31], "invalid", "the same files need no commit"),
-        ([Some("c1"), Some("c2")], ["a", "b"], &[31], "unknown", "no commit had all runs"),
+        ([Some("c1"), Some("c2")], ["a", "a"], &[31], "unknown", "no commit had all runs"),
     ] {
         let shards = tempfile::tempdir().unwrap();
         let results = tempfile::tempdir().unwrap();
@@ -392,4 +392,10 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
         let result = judged(&with_entries(&entries, facts.map(with_recovery).into()), &[]);
         assert!(result.starts_with(verdict), "{why}: {result}");
     }
+
+    let elsewhere = RunRecord { system: "other".to_owned(), ..with_recovery("failover_seen") };
+    let mut night = with_entries(&entries, vec![with_recovery("silent_after_crash"), elsewhere]);
+    night.runs[1].failures.clear();
+    night.runs[1].verdict = Verdict::Valid;
+    assert!(judged(&night, &[]).starts_with("unknown"), "another system shows nothing");
 }

@@ -3,7 +3,7 @@
 //! That is no failure of its own, because the crash may have come before another node was able to take over. But the
 //! crash ends the run, so it can hide that the system never fails over.
 
-use super::replay;
+use super::{replay, stalls};
 use crate::verdicts::evidence::facts::{Facts, completed};
 use history::{Kind, Nanos};
 use records::plan::PlanRecord;
@@ -37,7 +37,9 @@ pub(super) fn stays_silent(
     let is_early = |time: Nanos| time_between(first.time, time) < patience;
     let mut lost = BTreeSet::new();
     for seen in facts.observations.iter().filter(|seen| is_early(seen.time)) {
-        if let Some(crash) = seen.crash() {
+        if let Some(crash) = seen.crash()
+            && !stalls::is_overcome_panic(facts, seen, claim.reads)
+        {
             lost.insert(crash.node);
         } else if let Observed::Ready { node } = seen.what {
             lost.remove(&node);

@@ -1,5 +1,6 @@
 //! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
+mod after_crash;
 mod conflicts;
 mod redirects;
 
