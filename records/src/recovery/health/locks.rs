@@ -14,6 +14,8 @@ use std::time::Duration;
 const LEAST_REFUSALS: u64 = 10;
 /// After so many times the limit, a key that is still not proved to be stuck holds up no further fault.
 const LIMITS_OF_WAITING: u32 = 2;
+/// The workload has left a key once it has passed over it for so many of its usual gaps.
+const GAPS_UNTIL_LEFT: u64 = 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Locks {
@@ -21,6 +23,8 @@ pub(super) struct Locks {
     refused: BTreeMap<String, Refused>,
     /// The keys among them that were refused often enough, and since when.
     suspects: BTreeMap<String, Nanos>,
+    /// How many attempts on any key have ended while no fault was in effect.
+    calm_attempts: u64,
 }
 
 #[derive(Debug, Default)]
@@ -28,11 +32,24 @@ struct Refused {
     /// How many came while no fault was in effect. Calm periods may be short, so they add up.
     count: u64,
     last: Nanos,
+    /// The number of calm attempts at the first and at the last refusal.
+    first_attempt: u64,
+    last_attempt: u64,
+}
+
+impl Refused {
+    /// Returns whether the clients have gone on to other keys. Gaps are counted in attempts, because a fault can stop
+    /// all clients for any time.
+    fn is_left(&self, calm_attempts: u64) -> bool {
+        let usual_gap = (self.last_attempt - self.first_attempt).div_ceil(self.count);
+        calm_attempts - self.last_attempt > usual_gap * GAPS_UNTIL_LEFT
+    }
 }
 
 impl Locks {
     /// `is_calm` says that no fault was in effect during the attempt.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_calm: bool) {
+        self.calm_attempts += u64::from(is_calm);
         if attempt.is_ok() && !self.refused.is_empty() {
             for key in keys_of(attempt) {
                 self.refused.remove(&key);
@@ -50,9 +67,11 @@ impl Locks {
         }
 
         for key in keys_of(attempt) {
-            let refusals = self.refused.entry(key.clone()).or_default();
+            let first = Refused { first_attempt: self.calm_attempts, ..Refused::default() };
+            let refusals = self.refused.entry(key.clone()).or_insert(first);
             refusals.count += u64::from(is_calm);
             refusals.last = attempt.ended;
+            refusals.last_attempt = self.calm_attempts;
             if is_calm && refusals.count == LEAST_REFUSALS {
                 self.suspects.insert(key, attempt.ended);
             }
@@ -62,7 +81,9 @@ impl Locks {
     /// Returns whether clients still ask for a key that seems locked.
     pub(super) fn has_suspect(&self, now: Nanos, limit: Duration) -> bool {
         self.suspects.iter().any(|(key, since)| {
-            let is_asked = |refusals: &Refused| !is_long_pause(refusals.last, now, limit);
+            let is_asked = |refusals: &Refused| {
+                !is_long_pause(refusals.last, now, limit) && !refusals.is_left(self.calm_attempts)
+            };
             self.refused.get(key).is_some_and(is_asked)
                 && time_between(*since, now) < limit.saturating_mul(LIMITS_OF_WAITING)
         })
@@ -120,6 +141,7 @@ mod tests {
     #[test]
     fn the_next_round_waits_for_a_key_that_seems_locked() {
         let refused = |seconds, count| (seconds, count, "add", "k", "conflict");
+        let busy = |seconds| (seconds, 50, "add", "busy", "");
         for (attempts, waits, why) in [
             (vec![refused(5..7, 5)], true, "a restart would release the lock"),
             (vec![refused(0..6, 5)], true, "calm periods add up"),
@@ -127,6 +149,8 @@ mod tests {
             (vec![refused(5..8, 3)], false, "nine conflicts are contention"),
             (vec![refused(5..7, 5), (7..8, 1, "read", "k", "")], false, "the key was served"),
             (vec![refused(5..7, 5), refused(10..11, 0)], false, "nobody asks for the key"),
+            (vec![refused(5..7, 5), busy(6..8)], false, "the clients have gone on to other keys"),
+            (vec![refused(5..15, 1), busy(5..17)], true, "the key was always asked seldom"),
             (vec![refused(5..27, 5)], false, "the wait has an end"),
             (vec![(5..7, 5, "acquire", "k", "locked")], false, "a lock may be held for ever"),
             (vec![(5..7, 5, "add", "k", "busy")], false, "the data is not the reason"),
