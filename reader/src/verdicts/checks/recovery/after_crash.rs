@@ -38,7 +38,7 @@ pub(super) fn stays_silent(
     let mut lost = BTreeSet::new();
     for seen in facts.observations.iter().filter(|seen| is_early(seen.time)) {
         if let Some(crash) = seen.crash()
-            && !stalls::is_overcome_panic(facts, seen, claim.reads)
+            && !stalls::is_overcome_panic(facts, seen, claim)
         {
             lost.insert(crash.node);
         } else if let Observed::Ready { node } = seen.what {

@@ -47,11 +47,11 @@ pub(super) fn recovery_of(
     shards: &[ShardRecord],
     kinds: &[KindProfile],
 ) -> Check {
+    let claim = claim(facts, properties, kinds);
     let mut observations = facts.observations.to_vec();
-    observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, properties.reads));
+    observations.retain(|seen| !stalls::is_overcome_panic(facts, seen, &claim));
     let facts = &Facts { observations: &observations, ..*facts };
 
-    let claim = claim(facts, properties, kinds);
     let machine = replay::replay(facts, claim.clone(), shards);
     let required = required(facts, properties, &machine);
     let last = (machine.period(), final_delays(facts, &machine));

@@ -1,10 +1,11 @@
 //! Tells the stalls of a calm period apart by what no longer worked.
 
+use super::replay;
 use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
 use crate::verdicts::failures::DistinctFailure;
 use history::{Nanos, Operation, Outcome};
-use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, time_between};
+use records::recovery::{Access, CalmPeriod, Claim, Delay, Duty, Service, time_between};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 
@@ -131,14 +132,14 @@ fn outage<'a>(
 }
 
 /// Returns whether `seen` is a panic after which the same process still served a write. Its node is then not down.
-pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, reads: &[&str]) -> bool {
+pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, claim: &Claim) -> bool {
     let Observed::SurvivedPanic { node, .. } = seen.what else { return false };
     let mut later = facts.observations.iter().filter(|other| other.time > seen.time);
     let restart = later.find(|other| other.what == Observed::Ready { node });
     ok_operations(&facts.history.operations).any(|(operation, end)| {
         operation.node == Some(node)
-            && !reads.contains(&operation.f.as_str())
             && operation.invoked > seen.time
+            && replay::attempt(facts, operation, end).is_change(claim)
             && restart.is_none_or(|restart| end < restart.time)
     })
 }
