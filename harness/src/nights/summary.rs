@@ -130,7 +130,7 @@ impl<'a> NightSummary<'a> {
         // The worst failure comes first, so if that one is known, every violation is.
         let are_all_known = failures.first().is_some_and(|row| row.status == FailureStatus::Known);
         if are_all_known {
-            gaps.extend(hidden_gaps(&combinations));
+            gaps.extend(hidden_gaps(journal, &combinations));
         }
 
         // A run that only left classes untested counts as decided if other runs tested them.
@@ -365,11 +365,11 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
 
 /// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
 /// check reached no verdict, or that no node ever takes over.
-fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
-    let all_runs = combinations.iter().flat_map(|combination| &combination.runs);
-    let with_failover =
-        all_runs.filter(|run| run.reach.as_ref().and_then(Reach::failover) == Some(true));
-    let systems_with_failover = BTreeSet::from_iter(with_failover.map(|run| &run.system));
+fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
+    let has_failover =
+        |run: &&RunRecord| run.reach.as_ref().and_then(Reach::failover) == Some(true);
+    let with_failover = journal.runs.iter().filter(has_failover);
+    let setups_with_failover = BTreeSet::from_iter(with_failover.map(|run| setup(journal, run)));
 
     let mut gaps = BTreeSet::new();
     for CombinationRuns { command, runs } in combinations {
@@ -387,14 +387,20 @@ fn hidden_gaps(combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
 
         let mut silent =
             runs.iter().filter(|run| run.reach.as_ref().is_some_and(Reach::is_silent_after_crash));
-        if silent.any(|run| !systems_with_failover.contains(&run.system)) {
+        if silent.any(|run| !setups_with_failover.contains(&setup(journal, run))) {
             gaps.insert(format!(
-                "no write succeeded after a known crash in `{command}`, and no run of that system saw a failover; \
+                "no write succeeded after a known crash in `{command}`, and no run of that setup saw a failover; \
                  fix the crash, or add runs that kill, pause or cut off the leader"
             ));
         }
     }
     gaps
+}
+
+/// Returns the system with the flags that decide whether a node can take over. A failover shows nothing about another setup.
+fn setup<'a>(journal: &'a NightJournal, run: &'a RunRecord) -> (&'a str, [Option<&'a str>; 7]) {
+    let flags = ["nodes", "shards", "relays", "heartbeat", "election", "pre-vote", "upgrade-to"];
+    (&run.system, flags.map(|flag| journal.command(run).value(flag)))
 }
 
 /// Returns a sentence for each seeded bug that had judged runs, but no invalid one.

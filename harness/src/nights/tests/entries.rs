@@ -393,9 +393,20 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
         assert!(result.starts_with(verdict), "{why}: {result}");
     }
 
-    let elsewhere = RunRecord { system: "other".to_owned(), ..with_recovery("failover_seen") };
-    let mut night = with_entries(&entries, vec![with_recovery("silent_after_crash"), elsewhere]);
-    night.runs[1].failures.clear();
-    night.runs[1].verdict = Verdict::Valid;
-    assert!(judged(&night, &[]).starts_with("unknown"), "another system shows nothing");
+    for (system, setting, verdict, why) in [
+        ("reference", "faults = 'kill'", "valid", "other faults test the same cluster"),
+        ("other", "faults = 'kill'", "unknown", "another system shows nothing"),
+        ("reference", "nodes = 7", "unknown", "a larger cluster may have a node that takes over"),
+        ("reference", "election = '2s'", "unknown", "other timers may let a node take over"),
+    ] {
+        let mut elsewhere = with_recovery("failover_seen");
+        elsewhere.system = system.to_owned();
+        elsewhere.id.combination = 1;
+        elsewhere.failures.clear();
+        elsewhere.verdict = Verdict::Valid;
+
+        let runs = vec![with_recovery("silent_after_crash"), elsewhere];
+        let result = judged(&with_entries(&format!("[[runs]]\n{setting}\n{entries}"), runs), &[]);
+        assert!(result.starts_with(verdict), "{why}: {result}");
+    }
 }
