@@ -14,7 +14,7 @@ use records::values::exit::Exit;
 use std::cmp::Reverse;
 use std::time::Duration;
 
-/// Without `--count`, a retest takes at most so many times as long as the runs that it retests.
+/// Without `--count`, a retest may take so many times as long as the runs that it retests.
 const BUDGET_FACTOR: u32 = 2;
 /// The budget of a short series.
 const LEAST_BUDGET: Duration = Duration::from_secs(5 * 60);
@@ -23,7 +23,7 @@ pub(crate) struct SeriesRetest {
     runs: Vec<ReplayedRun>,
     /// The distinct failures of the series, each with its system.
     listed: Vec<(String, DistinctFailure)>,
-    followed: Vec<FollowedFailure>,
+    pub(super) followed: Vec<FollowedFailure>,
     /// The failures that the series lacks, each with its system.
     also_found: Vec<(String, RetestResult)>,
     /// The time after which each run is replayed only once. `None` with `--count`.
@@ -73,17 +73,20 @@ impl SeriesRetest {
         let whole_budget = LEAST_BUDGET.max(length * BUDGET_FACTOR);
         // The old code must leave time for the new.
         let budget = if settings.is_of_old_code { whole_budget / 2 } else { whole_budget };
-        let budget = settings.count.is_none().then_some(budget);
         let runs = runs.into_iter().map(|past| ReplayedRun::new(past, settings)).collect();
-        Self {
+        let mut retest = Self {
             runs,
             listed,
             followed,
             also_found: Vec::new(),
-            budget,
+            budget: None,
             follows_one: wanted.is_some(),
             gaps: Vec::new(),
+        };
+        if settings.count.is_none() {
+            retest.budget = Some(budget + retest.overtime());
         }
+        retest
     }
 
     pub(super) fn budget(&self) -> Option<Duration> {
@@ -110,6 +113,19 @@ impl SeriesRetest {
             limit = limit.max(failure.needed_work(position)?);
         }
         (run.may_end_early && saves_time(&run.past.folder, limit)).then_some(limit)
+    }
+
+    /// Returns the work that the first replays must add to runs which ended early, as with `--fail-fast`. It is granted
+    /// beyond the budget, because it would otherwise take the time of the passes.
+    fn overtime(&self) -> Duration {
+        let mut overtime = Duration::ZERO;
+        for (position, run) in self.runs.iter().enumerate() {
+            let is_wanted = self.followed.iter().any(|failure| failure.wants(position, &self.runs));
+            if is_wanted && self.work_limit(position).is_none() {
+                overtime += run.planned_time.saturating_sub(run.past.length());
+            }
+        }
+        overtime
     }
 
     /// Returns whether a replay of the run at `position` would end within the budget.

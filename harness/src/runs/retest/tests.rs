@@ -27,10 +27,11 @@ fn crash(error: &str) -> DistinctFailure {
 }
 
 /// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
-/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes, and `cut` for a run that
-/// ended before it had tested anything.
+/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes, `cut` for a run that
+/// ended before it had tested anything, and `instant` for a run that took no time.
 fn document(words: &str) -> VerdictDocument {
-    let failures = words.split_whitespace().filter(|word| !["slow", "cut"].contains(word));
+    let failures =
+        words.split_whitespace().filter(|word| !["slow", "cut", "instant"].contains(word));
     let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
     let answers =
         kinds.iter().map(|kind| DistinctFailure::of_answer_kind((*kind).to_owned().into()));
@@ -50,7 +51,7 @@ fn document(words: &str) -> VerdictDocument {
     let mut document = VerdictDocument::of("", checks);
     let ok = if words.contains("slow") { 100 } else { 1_000 };
     document.counts.insert("write".to_owned(), OutcomeCounts { ok, ..OutcomeCounts::default() });
-    document.seconds.run = PLAN.time.as_secs_f64();
+    document.seconds.run = if words.contains("instant") { 0.0 } else { PLAN.time.as_secs_f64() };
     document
 }
 
@@ -216,6 +217,21 @@ fn a_failure_that_is_decided_gets_no_more_runs_and_the_budget_ends_the_rest() {
     let late = retest.budget().unwrap();
     let replays = std::iter::from_fn(|| retest.next(late)).count();
     assert_eq!(replays, 3, "each failed run is still replayed once");
+}
+
+#[test]
+fn whole_replays_of_runs_that_ended_early_leave_time_for_the_passes() {
+    let series = Series::of(&format!("a, a, a, a{}", ", b cut instant".repeat(20)));
+    let settings = RetestSettings::of_version("new");
+    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
+
+    let mut played = 0;
+    while let Some(replay) = retest.next(PLAN.time * played) {
+        let run = RunFolder::at(&replay.retested.retests().join(played.to_string()));
+        retest.add(&replay, &run, &document(""));
+        played += 1;
+    }
+    assert_eq!((played, retest.exit()), (26, Exit::Valid), "each run once, and two more passes");
 }
 
 #[test]
@@ -460,17 +476,16 @@ fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
 fn a_run_that_never_tested_for_a_failure_is_replayed_whole_and_may_show_its_successor() {
     let series = Series::of("a, a, a, a, b cut");
     let settings = RetestSettings::of_version("new");
-    let mut followed = followed::FollowedFailure::new(
-        &series.runs,
-        &series.runs[0].system,
-        &crash("a"),
-        &settings,
-    );
-    let early = Some(Duration::from_secs(9));
-    followed.time_to_outlast = early;
-    assert_eq!((followed.needed_work(0), followed.needed_work(4)), (early, None));
+    let only_a = || SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
 
-    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
+    let mut retest = only_a();
+    let early = Some(Duration::from_secs(9));
+    retest.followed[0].time_to_outlast = early;
+    let replays = std::iter::from_fn(|| retest.next(Duration::ZERO)).take(5);
+    let limits = Vec::from_iter(replays.map(|replay| replay.work_limit));
+    assert_eq!(limits, [early, early, early, early, None]);
+
+    let mut retest = only_a();
     play(&mut retest, |run, _| if run == 4 { "c" } else { "" });
     assert_eq!(statuses(&retest), [Unknown, AlsoFound], "the crash may have got another message");
 }
