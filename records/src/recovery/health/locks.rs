@@ -16,6 +16,8 @@ const LEAST_REFUSALS: u64 = 10;
 const LIMITS_OF_WAITING: u32 = 2;
 /// The workload has left a key once it has passed over it for so many of its usual gaps.
 const GAPS_UNTIL_LEFT: u64 = 20;
+/// It must also have passed over the key for so many times as long as a refusal may take.
+const WAITS_UNTIL_LEFT: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Locks {
@@ -35,12 +37,19 @@ struct Refused {
     /// The number of calm attempts at the first and at the last refusal.
     first_attempt: u64,
     last_attempt: u64,
+    /// The longest time that a client waited for a refusal while no fault was in effect.
+    longest_wait: Duration,
 }
 
 impl Refused {
     /// Returns whether the clients have gone on to other keys. Gaps are counted in attempts, because a fault can stop
     /// all clients for any time.
-    fn is_left(&self, calm_attempts: u64) -> bool {
+    fn is_left(&self, calm_attempts: u64, now: Nanos) -> bool {
+        // Clients that wait for a lock together are refused together, and nothing is heard of them in between.
+        if time_between(self.last, now) < self.longest_wait * WAITS_UNTIL_LEFT {
+            return false;
+        }
+
         let usual_gap = (self.last_attempt - self.first_attempt).div_ceil(self.count);
         calm_attempts - self.last_attempt > usual_gap * GAPS_UNTIL_LEFT
     }
@@ -72,6 +81,10 @@ impl Locks {
             refusals.count += u64::from(is_calm);
             refusals.last = attempt.ended;
             refusals.last_attempt = self.calm_attempts;
+            if is_calm {
+                let wait = time_between(attempt.invoked, attempt.ended);
+                refusals.longest_wait = refusals.longest_wait.max(wait);
+            }
             if is_calm && refusals.count == LEAST_REFUSALS {
                 self.suspects.insert(key, attempt.ended);
             }
@@ -82,7 +95,8 @@ impl Locks {
     pub(super) fn has_suspect(&self, now: Nanos, limit: Duration) -> bool {
         self.suspects.iter().any(|(key, since)| {
             let is_asked = |refusals: &Refused| {
-                !is_long_pause(refusals.last, now, limit) && !refusals.is_left(self.calm_attempts)
+                !is_long_pause(refusals.last, now, limit)
+                    && !refusals.is_left(self.calm_attempts, now)
             };
             self.refused.get(key).is_some_and(is_asked)
                 && time_between(*since, now) < limit.saturating_mul(LIMITS_OF_WAITING)
@@ -101,6 +115,7 @@ mod tests {
     type Attempts = (std::ops::Range<u64>, usize, &'static str, &'static str, &'static str);
 
     /// Returns whether the next round may begin. A fault is in effect from 1 s to 5 s, and the limit is 10 s.
+    /// The answer `locked` comes after a second, and all others at once.
     fn is_healthy(is_stated: bool, attempts: &[Attempts]) -> bool {
         let at = |second| Nanos(second * 1_000_000_000);
         let limit = Duration::from_secs(10);
@@ -123,7 +138,7 @@ mod tests {
                     input: &Value::Null,
                     asked: None,
                     node: None,
-                    invoked: at(second),
+                    invoked: at(second.saturating_sub(u64::from(error == "locked"))),
                     ended: at(second),
                     kind: if error.is_empty() { Kind::Ok } else { Kind::Fail },
                     error,
@@ -141,6 +156,7 @@ mod tests {
     #[test]
     fn the_next_round_waits_for_a_key_that_seems_locked() {
         let refused = |seconds, count| (seconds, count, "add", "k", "conflict");
+        let slow = |seconds| (seconds, 10, "add", "k", "locked");
         let busy = |seconds| (seconds, 50, "add", "busy", "");
         for (attempts, waits, why) in [
             (vec![refused(5..7, 5)], true, "a restart would release the lock"),
@@ -151,6 +167,8 @@ mod tests {
             (vec![refused(5..7, 5), refused(10..11, 0)], false, "nobody asks for the key"),
             (vec![refused(5..7, 5), busy(6..8)], false, "the clients have gone on to other keys"),
             (vec![refused(5..15, 1), busy(5..17)], true, "the key was always asked seldom"),
+            (vec![slow(7..8), busy(7..9)], true, "the clients may be waiting for the lock again"),
+            (vec![slow(7..8), busy(7..10)], false, "their answers would have come"),
             (vec![refused(5..27, 5)], false, "the wait has an end"),
             (vec![(5..7, 5, "acquire", "k", "locked")], false, "a lock may be held for ever"),
             (vec![(5..7, 5, "add", "k", "busy")], false, "the data is not the reason"),
