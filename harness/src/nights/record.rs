@@ -53,6 +53,9 @@ pub(crate) struct RunRecord {
     pub(crate) folder: String,
     /// The system name plus the flags that select a variant of it, such as `postgres serializable`.
     pub(crate) system: String,
+    /// The size of the cluster, which the seed may have chosen. `None` in old journals, and if the run did not start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) nodes: Option<u16>,
     pub(crate) verdict: Verdict,
     pub(crate) headline: String,
     /// The value of `--faults`, if the night has steered the run away from some classes.
@@ -127,9 +130,12 @@ impl RunRecord {
             _ => Vec::new(),
         };
 
-        // The plan is needed only to describe a violation.
+        let plan = folder.as_ref().and_then(|folder| read_plan(folder).ok());
+        let nodes = plan.as_ref().map(|plan| plan.nodes);
+
+        // The rest of the plan is needed only to describe a violation.
         let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
-        let plan = failed_folder.as_ref().and_then(|folder| read_plan(folder).ok());
+        let plan = if failed_folder.is_some() { plan } else { None };
 
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = Vec::from_iter(
@@ -145,6 +151,7 @@ impl RunRecord {
             seed: command.value("seed").unwrap_or_default().to_owned(),
             folder: document.run.clone(),
             system: system(command),
+            nodes,
             verdict: document.verdict,
             headline: explanation::headline(document),
             faults: None,

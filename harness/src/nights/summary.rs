@@ -368,8 +368,7 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
 fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
     let has_failover =
         |run: &&RunRecord| run.reach.as_ref().and_then(Reach::failover) == Some(true);
-    let with_failover = journal.runs.iter().filter(has_failover);
-    let setups_with_failover = BTreeSet::from_iter(with_failover.map(|run| setup(journal, run)));
+    let with_failover = Vec::from_iter(journal.runs.iter().filter(has_failover));
 
     let mut gaps = BTreeSet::new();
     for CombinationRuns { command, runs } in combinations {
@@ -385,22 +384,28 @@ fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> 
             }
         }
 
-        let mut silent =
+        let silent =
             runs.iter().filter(|run| run.reach.as_ref().is_some_and(Reach::is_silent_after_crash));
-        if silent.any(|run| !setups_with_failover.contains(&setup(journal, run))) {
-            gaps.insert(format!(
-                "no write succeeded after a known crash in `{command}`, and no run of that setup saw a failover; \
-                 fix the crash, or add runs that kill, pause or cut off the leader"
-            ));
+        for run in silent {
+            if !with_failover.iter().any(|other| have_same_setup(journal, run, other)) {
+                let size =
+                    run.nodes.map(|nodes| format!(" with {nodes} nodes")).unwrap_or_default();
+                gaps.insert(format!(
+                    "no write succeeded after a known crash in `{command}`, and no run of that setup saw a failover; \
+                     fix the crash, or add runs{size} that kill, pause or cut off the leader"
+                ));
+            }
         }
     }
     gaps
 }
 
-/// Returns the system with the flags that decide whether a node can take over. A failover shows nothing about another setup.
-fn setup<'a>(journal: &'a NightJournal, run: &'a RunRecord) -> (&'a str, [Option<&'a str>; 7]) {
-    let flags = ["nodes", "shards", "relays", "heartbeat", "election", "pre-vote", "upgrade-to"];
-    (&run.system, flags.map(|flag| journal.command(run).value(flag)))
+/// Returns whether two runs are known to agree in what decides whether a node can take over.
+fn have_same_setup(journal: &NightJournal, one: &RunRecord, other: &RunRecord) -> bool {
+    let flags = ["shards", "relays", "heartbeat", "election", "pre-vote", "upgrade-to"];
+    let values = |run| flags.map(|flag| journal.command(run).value(flag));
+    let has_same_size = one.nodes.is_some() && one.nodes == other.nodes;
+    one.system == other.system && has_same_size && values(one) == values(other)
 }
 
 /// Returns a sentence for each seeded bug that had judged runs, but no invalid one.

@@ -381,7 +381,7 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
     let with_recovery = |fact: &str| {
         let recovery = Check::new("recovery", Verdict::Valid, "").fact(fact, true);
         let reach = Reach::of(&VerdictDocument::of("", vec![recovery]));
-        RunRecord { reach: Some(reach), ..panicked_in(&[12]) }
+        RunRecord { reach: Some(reach), nodes: Some(3), ..panicked_in(&[12]) }
     };
     let entries = entry(&id(&panicked_in(&[12])), "");
     for (facts, verdict, why) in [
@@ -393,14 +393,15 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
         assert!(result.starts_with(verdict), "{why}: {result}");
     }
 
-    for (system, setting, verdict, why) in [
-        ("reference", "faults = 'kill'", "valid", "other faults test the same cluster"),
-        ("other", "faults = 'kill'", "unknown", "another system shows nothing"),
-        ("reference", "nodes = 7", "unknown", "a larger cluster may have a node that takes over"),
-        ("reference", "election = '2s'", "unknown", "other timers may let a node take over"),
+    for (system, nodes, setting, verdict, why) in [
+        ("reference", 3, "faults = 'kill'", "valid", "other faults test the same cluster"),
+        ("other", 3, "", "unknown", "another system shows nothing"),
+        ("reference", 5, "", "unknown", "the seed chose more nodes, of which one may take over"),
+        ("reference", 3, "election = '2s'", "unknown", "other timers may let a node take over"),
     ] {
         let mut elsewhere = with_recovery("failover_seen");
         elsewhere.system = system.to_owned();
+        elsewhere.nodes = Some(nodes);
         elsewhere.id.combination = 1;
         elsewhere.failures.clear();
         elsewhere.verdict = Verdict::Valid;
@@ -409,4 +410,13 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
         let result = judged(&with_entries(&format!("[[runs]]\n{setting}\n{entries}"), runs), &[]);
         assert!(result.starts_with(verdict), "{why}: {result}");
     }
+}
+
+#[test]
+fn the_record_of_a_valid_run_has_the_size_of_its_cluster() {
+    let runs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../reader/testdata/report");
+    let document = VerdictDocument::of("valid", vec![Check::new("crashes", Verdict::Valid, "")]);
+    let id = RunId { repetition: 0, combination: 0 };
+    let record = RunRecord::new(id, &RunCommand::default(), &document, &runs);
+    assert_eq!(record.nodes, Some(5), "the plan says so, but no flag does");
 }
