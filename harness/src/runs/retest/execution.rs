@@ -82,11 +82,12 @@ pub(crate) fn retest_series(series: PastSeries, args: &RetestArgs) -> Result<Exi
         }
     }
 
-    old_code::measure_series(&player, &runs, wanted, &settings)?;
+    let overtime = old_code::measure_series(&player, &runs, wanted, &settings)?;
 
     let amount = count(runs.len() as u64, "run");
     let mut retest = SeriesRetest::new(runs, wanted, &settings);
     retest.gaps = gaps;
+    retest.extend_budget(overtime);
     let failures = count(retest.results().len() as u64, "failure");
     let budget = retest.budget().map(|budget| format!(", for at most {}", duration::short(budget)));
     let text = format!("{failures} of {amount}{}", budget.unwrap_or_default());

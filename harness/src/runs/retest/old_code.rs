@@ -18,6 +18,7 @@ use records::values::exit::{Exit, Failure};
 use runner::plans::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Measures the `wanted` one of `all` failures of the run in `folder`, unless a fix is already cheap to show.
 pub(super) fn measure_run(
@@ -39,15 +40,17 @@ pub(super) fn measure_run(
 }
 
 /// Measures the `wanted` failure of the `runs`, or else all their failures, unless a fix is already cheap to show.
+///
+/// Returns the [overtime](SeriesRetest::overtime) of the old code. The new code shares its clock, and must not pay for it.
 pub(super) fn measure_series(
     player: &Player,
     runs: &[PastRun],
     wanted: Option<&DistinctFailure>,
     settings: &RetestSettings,
-) -> Result<(), Failure> {
+) -> Result<Duration, Failure> {
     let unmeasured = SeriesRetest::new(runs.to_vec(), wanted, settings).unmeasured();
     if unmeasured.is_empty() {
-        return Ok(());
+        return Ok(Duration::ZERO);
     }
 
     let mut old_code = OldCode::new(player);
@@ -63,10 +66,13 @@ pub(super) fn measure_series(
             None => old_settings.refused.push(folder.clone()),
         }
     }
-    let Some(first) = first else { return Ok(()) };
+    let Some(first) = first else { return Ok(Duration::ZERO) };
 
     announce_measuring(&unmeasured);
-    old_code.measure(&mut SeriesRetest::new(runs.to_vec(), wanted, &old_settings), first)
+    let mut measurement = SeriesRetest::new(runs.to_vec(), wanted, &old_settings);
+    let overtime = measurement.overtime();
+    old_code.measure(&mut measurement, first)?;
+    Ok(overtime)
 }
 
 fn announce_measuring(ids: &[String]) {

@@ -73,24 +73,27 @@ impl SeriesRetest {
         let whole_budget = LEAST_BUDGET.max(length * BUDGET_FACTOR);
         // The old code must leave time for the new.
         let budget = if settings.is_of_old_code { whole_budget / 2 } else { whole_budget };
+        let budget = settings.count.is_none().then_some(budget);
         let runs = runs.into_iter().map(|past| ReplayedRun::new(past, settings)).collect();
         let mut retest = Self {
             runs,
             listed,
             followed,
             also_found: Vec::new(),
-            budget: None,
+            budget,
             follows_one: wanted.is_some(),
             gaps: Vec::new(),
         };
-        if settings.count.is_none() {
-            retest.budget = Some(budget + retest.overtime());
-        }
+        retest.extend_budget(retest.overtime());
         retest
     }
 
     pub(super) fn budget(&self) -> Option<Duration> {
         self.budget
+    }
+
+    pub(super) fn extend_budget(&mut self, time: Duration) {
+        self.budget = self.budget.map(|budget| budget + time);
     }
 
     /// Returns the ids of the failures for which replays of the old code would make a fix cheaper to show.
@@ -117,7 +120,7 @@ impl SeriesRetest {
 
     /// Returns the work that the first replays must add to runs which ended early, as with `--fail-fast`. It is granted
     /// beyond the budget, because it would otherwise take the time of the passes.
-    fn overtime(&self) -> Duration {
+    pub(super) fn overtime(&self) -> Duration {
         let mut overtime = Duration::ZERO;
         for (position, run) in self.runs.iter().enumerate() {
             let is_wanted = self.followed.iter().any(|failure| failure.wants(position, &self.runs));
