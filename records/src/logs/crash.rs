@@ -15,6 +15,8 @@ pub const CRASH_LINES: usize = 20;
 const REPORT_END_LINES: usize = 150;
 /// How many unindented lines are recorded of a crash that was not understood. They show what the process usually logs.
 const LAST_LINES: usize = 100;
+/// How many lines a supervisor may log between the exception of its worker and its own.
+const SUPERVISOR_LINES: usize = 5;
 
 /// The words that fit every crash, in lower case.
 const GENERAL_WORDS: &str = "a abort aborted aborting above all an and application at been bug bye call called can \
@@ -58,12 +60,16 @@ impl Cause {
     }
 }
 
-/// Returns the exception whose trace ends directly before the report of `error`, as that of a thread which has died.
+/// Returns the exception whose trace ends shortly before the report of `error`, as that of a thread which has died.
 pub fn exception_before<T: AsRef<str>>(lines: &[T], error: &FatalError) -> Option<Cause> {
     let start = error.report.start;
     let FatalError { source, cause, .. } = find(&lines[..start])?;
-    let is_adjacent = cause.after_trace.is_none_or(|after| after >= start);
-    (source == Source::Exception && !cause.functions.is_empty() && is_adjacent).then_some(cause)
+    let between = &lines[cause.after_trace.unwrap_or(start).min(start)..start];
+
+    // Python also prints the exception that a failed handler had caught.
+    let was_caught = between.iter().any(|line| line.as_ref().starts_with("During handling of"));
+    let is_uncaught = source == Source::Exception && !cause.functions.is_empty() && !was_caught;
+    (is_uncaught && between.len() <= SUPERVISOR_LINES).then_some(cause)
 }
 
 /// Returns whether a word fits every crash.

@@ -325,6 +325,13 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
     let helper = [("step", "require(%)"), ("require", "raise Broken()")];
     for (form, why) in [
         (format!("{worker}{supervisor}"), "a supervisor raises an error of its own"),
+        (
+            format!(
+                "{worker}12:00:01 ERROR worker 7 is gone\n12:00:01 INFO stopping the master\n{}",
+                traceback(&[("main", "raise Halt()")], "Halt: too many restarts")
+            ),
+            "a supervisor logs the death of its worker first",
+        ),
         (worker + &traceback(&[("main", "raise Gone()")], "Gone: no applier"), "a thread has died"),
         (
             "^\nError: gap\n    at % (a.js:1:1)\nNode.js v20\nb.js:4\n^\n\
@@ -357,6 +364,12 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
             "a wrapper speaks after the shutdown",
         ),
         (
+            "12:00:01 ERROR cannot %\n12:00:01 INFO stopping raft\n12:00:01 ERROR request 1 was cancelled\n\
+             12:00:01 ERROR request 2 was cancelled\n12:00:01 INFO flushed the log"
+                .into(),
+            "the shutdown cancels several requests",
+        ),
+        (
             "committed entry 7 was % away\ndb: db.cc:12: void die(): Assertion `false' failed."
                 .into(),
             "the reason has a word of progress",
@@ -376,6 +389,12 @@ fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
             &traceback(&[("send", "socket.send(data)")], "BrokenPipeError: [Errno 32] Broken pipe"),
             traceback(&[("cut", "raise Gap()")], "Gap: no entry 7"),
             "a peer was down",
+        ),
+        (
+            &(traceback(&[("tick", "send()")], "TypeError: bad call")
+                + &"12:00:02 INFO put 1\n".repeat(6)),
+            traceback(&[("cut", "raise Gap()")], "Gap: no entry 7"),
+            "the process has worked on without a thread",
         ),
         (
             "12:00:01 ERROR dial n2: connection refused\n",

@@ -277,7 +277,10 @@ impl Search {
                 self.found.context.push(index);
             }
             self.passed += 1;
-            return !(line.is_specific && line.is_alarming) && self.passed <= SHUTDOWN_LINES;
+
+            // A shutdown has errors of its own, such as one for each request that it cancels.
+            let may_be_cause = line.is_specific && line.is_alarming && !follows_error(lines, index);
+            return !may_be_cause && self.passed <= SHUTDOWN_LINES;
         }
 
         if line.is_alarming && !line.is_repeated {
