@@ -53,6 +53,11 @@ impl Cause {
     /// Returns whether the message only says that something has ended, as `worker exited with code 1` does. The reason
     /// then stands before the report.
     pub fn is_vague(&self) -> bool {
+        // A lock of Rust is poisoned when the thread that held it has died.
+        if self.message.contains("PoisonError") {
+            return true;
+        }
+
         let Some((_class, text)) = self.message.split_once(": ") else { return false };
         let words = text.split(|c: char| !c.is_alphanumeric());
         let words = Vec::from_iter(words.filter(|word| word.contains(char::is_alphabetic)));

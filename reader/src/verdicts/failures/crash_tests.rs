@@ -381,6 +381,22 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
 }
 
 #[test]
+fn a_cause_counts_behind_restarts_a_dump_or_a_poisoned_lock() {
+    let attempt = "replaying the log\ncannot %\n12:00:01 WARN the server failed\n";
+    let dump = "12:00:01 ERROR cannot %\n12:00:01 INFO metrics at the failure: {\n  \"keys\": 7\n}\n\
+        *****\nthe region server is down\n*****";
+    let poisoned =
+        "12:00:01 ERROR cannot %\nthread 'main' panicked at db.rs:1:1:\nstate: PoisonError { .. }";
+
+    let mut shared = Vec::new();
+    for form in [&(attempt.repeat(3) + "12:00:02 FATAL too many restarts"), dump, poisoned] {
+        let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
+        shared.extend(one.shares_id(&other).then_some(one.title));
+    }
+    assert!(shared.is_empty(), "{shared:#?}");
+}
+
+#[test]
 fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
     let died = "Illegal division by zero at db.pl line 3.";
     for (earlier, output, why) in [

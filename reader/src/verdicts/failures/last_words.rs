@@ -230,6 +230,7 @@ impl LastWords {
         taken.reverse();
         let mut shapes = BTreeSet::from([""]);
         taken.retain(|index| shapes.insert(&lines[*index].shape));
+        context.retain(|index| shapes.insert(&lines[*index].shape));
         Self { lines: taken, context }
     }
 }
@@ -238,6 +239,11 @@ impl Search {
     /// Takes the line at `index` or passes over it. Returns whether the search goes on.
     fn visit(&mut self, lines: &[OutputLine<'_>], index: usize) -> bool {
         let line = &lines[index];
+        // Rules and closing brackets repeat each other, but do not show that the process was at work.
+        if line.shape.is_empty() && !line.is_detail && !line.is_record {
+            return true;
+        }
+
         let is_heading = self.needs_heading && self.passed == 0 && !line.is_record;
         if line.is_detail || (is_heading && (line.is_alarming || !line.is_ordinary())) {
             self.take(line, index);
@@ -272,7 +278,7 @@ impl Search {
             let is_last = self.passed == 0 && self.found.context.is_empty();
             if line.is_specific && line.is_alarming && !line.is_repeated {
                 self.take(line, index);
-                return false;
+                return follows_error(lines, index);
             } else if line.is_specific && (line.is_alarming || is_last) {
                 self.found.context.push(index);
             }
@@ -285,7 +291,12 @@ impl Search {
 
         if line.is_alarming && !line.is_repeated {
             self.found.context.push(index);
-            return false;
+            return follows_error(lines, index);
+        }
+        // A supervisor that restarts its server repeats the cause of the crash.
+        if line.is_alarming && !is_of_network(line.text) && !line.reports_progress() {
+            self.found.context.push(index);
+            return true;
         }
         if follows_error(lines, index) {
             return true;
