@@ -152,7 +152,7 @@ const USUAL_LINES: [&str; 4] =
     ["%applied entry #", "%PUT /kv/k# took # ms", "%sent a vote to n#", "%term # began"];
 
 /// Pairs of different crashes, as real programs print them. No parser knows these forms.
-const PAIRS: [(&str, [&str; 2]); 9] = [
+const PAIRS: [(&str, [&str; 2]); 10] = [
     (
         "%\nstore: giving up",
         ["/srv/n#/wal: No such file or directory", "fsync: Bad file descriptor"],
@@ -162,6 +162,7 @@ const PAIRS: [(&str, [&str; 2]); 9] = [
         ["term # is below the stored term", "peer # is of another cluster"],
     ),
     ("Can't call method \"cut\" on an undefined value at store.pl line %.", ["12", "31"]),
+    (r#"{"level":"fatal","msg":"assertion failed","file":"log.cc","line":%}"#, ["12", "31"]),
     (
         "divide by zero\n    while executing\n\"expr {$n / #}\"\n    (procedure \"%\")\n    invoked from within\n\"step\"",
         ["cut", "vote"],
@@ -381,15 +382,20 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
 }
 
 #[test]
-fn a_cause_counts_behind_restarts_a_dump_or_a_poisoned_lock() {
+fn a_cause_counts_behind_restarts_a_dump_a_poisoned_lock_or_a_watchdog() {
     let attempt = "replaying the log\ncannot %\n12:00:01 WARN the server failed\n";
     let dump = "12:00:01 ERROR cannot %\n12:00:01 INFO metrics at the failure: {\n  \"keys\": 7\n}\n\
         *****\nthe region server is down\n*****";
     let poisoned =
         "12:00:01 ERROR cannot %\nthread 'main' panicked at db.rs:1:1:\nstate: PoisonError { .. }";
+    let watchdog = "Thread 1 terminated abnormally: cannot % at db.pl line 3.\n".to_owned()
+        + &"12:00:01 db WARNING request 1 is pending\n".repeat(3)
+        + "12:00:02 db CRITICAL watchdog: no progress, exiting";
 
     let mut shared = Vec::new();
-    for form in [&(attempt.repeat(3) + "12:00:02 FATAL too many restarts"), dump, poisoned] {
+    for form in
+        [&(attempt.repeat(3) + "12:00:02 FATAL too many restarts"), dump, poisoned, &watchdog]
+    {
         let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
         shared.extend(one.shares_id(&other).then_some(one.title));
     }

@@ -15,6 +15,8 @@ use std::sync::LazyLock;
 const SHUTDOWN_LINES: usize = 60;
 /// How many ordinary lines other threads may print in a row, in the middle of a trace.
 const INTERLEAVED_LINES: usize = 2;
+/// How many records a process may log between the trace of a dead task and its own last words.
+const RECORDS_AFTER_TRACE: usize = 5;
 
 /// Parts of the words with which a line says that something is wrong, in lower case. A space is the edge of a word.
 const ALARMS: &str = "error|exception|fail|fatal|panic|assert|abort|crash|cannot|can t |unable| not | no |n t |corrupt|\
@@ -163,8 +165,11 @@ fn follows_error(lines: &[OutputLine<'_>], index: usize) -> bool {
     }
 
     let between = &lines[error + 1..=index];
+    let has_bypassed_logger = !lines[error].is_record && between.iter().all(|line| line.is_record);
     if between.iter().any(OutputLine::announces_shutdown) {
         between.len() <= SHUTDOWN_LINES
+    } else if has_bypassed_logger {
+        between.len() <= RECORDS_AFTER_TRACE
     } else {
         between.len() <= INTERLEAVED_LINES && between.iter().all(|line| !line.is_repeated)
     }

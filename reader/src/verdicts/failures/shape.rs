@@ -78,11 +78,12 @@ pub(super) fn pattern(line: &str) -> String {
     Vec::from_iter(parts).join(".*")
 }
 
-/// Returns the numbers of the source lines that a line names, as in `log.rs:12:5` or `at log.pl line 12`.
+/// Returns the numbers of the source lines that a line names, as in `log.rs:12:5`, `at log.pl line 12` or
+/// `"file":"log.cc","line":12`.
 pub(super) fn source_lines(line: &str) -> impl Iterator<Item = &str> {
     static PLACE: LazyLock<Regex> = LazyLock::new(|| {
         compile(&format!(
-            r#"(?:\.(?:{SOURCES})\\?"?(?::|[,:]? line )|^\S+: line )([0-9]+(?::[0-9]+)?)"#
+            r#"(?:\.(?:{SOURCES})\\?"?(?::|[,:]? line[ =]|, ?"line": ?)|^\S+: line )([0-9]+(?::[0-9]+)?)"#
         ))
     });
     PLACE.captures_iter(line.as_bytes()).filter_map(|found| line.get(found.get(1)?.range()))
