@@ -16,7 +16,7 @@ const REPORT_END_LINES: usize = 150;
 /// How many unindented lines are recorded of a crash that was not understood. They show what the process usually logs.
 const LAST_LINES: usize = 100;
 /// How many lines a supervisor may log between the exception of its worker and its own.
-const SUPERVISOR_LINES: usize = 5;
+const SUPERVISOR_LINES: usize = 4;
 
 /// The words that fit every crash, in lower case.
 const GENERAL_WORDS: &str = "a abort aborted aborting above all an and application at been bug bye call called can \

@@ -188,7 +188,7 @@ impl Identity {
         let heading = lines[error.report.start].text;
         let mut identity = Self::of_report(lines, error);
         identity.error = error_words(&without_keys(&error.cause.error));
-        identity.source_lines.extend(source_lines(heading).last().map(str::to_owned));
+        identity.source_lines.extend(source_lines(heading).map(str::to_owned));
         Self { telling: own.clone(), own, ..identity }
     }
 
@@ -210,14 +210,17 @@ impl Identity {
 
         let specific =
             Vec::from_iter(found.lines.iter().copied().filter(|at| lines[*at].is_specific));
-        if !specific.iter().any(|index| lines[*index].is_alarming) {
+        if !specific.last().is_some_and(|index| lines[*index].is_alarming) {
             context.extend(code.map(|code| code.to_string()));
         }
 
         // A failed assertion of C quotes its function and its condition.
         let texts = Vec::from_iter(found.lines.iter().map(|index| lines[*index].text));
         let has_place = names_function(&texts) || cause.message.contains("Assertion `");
-        let numbers = texts.iter().filter(|_| !has_place).flat_map(|text| source_lines(text));
+        // The place of a log record may be another than that of a trace beside it.
+        let taken = found.lines.iter().map(|index| &lines[*index]);
+        let placed = taken.filter(|line| !has_place || line.is_record);
+        let numbers = placed.flat_map(|line| source_lines(line.text));
 
         let own = BTreeSet::from_iter(found.lines.iter().chain(&found.context).copied());
         let telling =

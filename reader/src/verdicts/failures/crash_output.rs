@@ -99,7 +99,8 @@ impl CrashOutput {
         let lines = OutputLine::read_all(log);
         let words = LastWords::of(&lines, super::crash::is_sudden(self.signal));
         let last_specific = words.lines.iter().rfind(|index| lines[**index].is_specific);
-        words.lines.iter().any(|index| {
+        // `own` lacks the middle of a long trace.
+        ends(words.lines.clone(), END_LINES / 2).iter().any(|index| {
             let line = &lines[*index];
             // A line that looks like the ordinary ones may only be a rare one of them.
             let is_doubtful = !line.is_alarming
@@ -138,7 +139,7 @@ impl CrashOutput {
 }
 
 /// Leaves out all but `count` items at each end.
-fn ends(mut items: Vec<String>, count: usize) -> Vec<String> {
+fn ends<T>(mut items: Vec<T>, count: usize) -> Vec<T> {
     if items.len() > 2 * count {
         items.drain(count..items.len() - count);
     }

@@ -296,10 +296,11 @@ fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
 
 #[test]
 fn the_exit_code_tells_exits_without_an_error_apart() {
-    for line in ["bye", "applied entry 7"] {
+    let after_error = "cannot load a plugin\n12:00:01 INFO put 1\n12:00:02 leaving the cluster";
+    for output in ["bye", "applied entry 7", after_error] {
         let [one, other] =
-            [3, 4].map(|code| DistinctFailure::of_exit(&[line.to_owned()], None, Some(code)));
-        assert_ne!(one.id(), other.id(), "{line}");
+            [3, 4].map(|code| DistinctFailure::of_exit(&recorded(output), None, Some(code)));
+        assert_ne!(one.id(), other.id(), "{output}");
     }
 }
 
@@ -400,6 +401,37 @@ fn a_cause_counts_behind_restarts_a_dump_a_poisoned_lock_or_a_watchdog() {
         shared.extend(one.shares_id(&other).then_some(one.title));
     }
     assert!(shared.is_empty(), "{shared:#?}");
+}
+
+#[test]
+fn other_lines_and_places_do_not_hide_the_place_of_the_last_words() {
+    let hooked = r#"{"level":"error","msg":"panicked at src/log.rs:%:9:\nno term","file":"src/main.rs","line":40}"#;
+    let after_trace = traceback(&[("tick", "send()")], "TypeError: bad call")
+        + &"12:00:01 INFO put 1\n".repeat(4)
+        + "12:00:02 FATAL log.py:% assertion failed";
+
+    let mut shared = Vec::new();
+    for form in [hooked, &after_trace] {
+        let [one, other] = ["12", "31"].map(|line| crash(&form.replace('%', line), None));
+        shared.extend(one.shares_id(&other).then_some(one.title));
+    }
+    assert!(shared.is_empty(), "{shared:#?}");
+}
+
+#[test]
+fn a_single_rule_does_not_hide_the_last_line() {
+    let [one, other] = ["compacting a segment", "installing a snapshot"].map(|step| {
+        crash(&format!("12:00:01 INFO {step}\n-----\n12:00:02 INFO shutting down"), None)
+    });
+    assert_ne!(one.id(), other.id());
+}
+
+#[test]
+fn a_crash_with_a_long_trace_does_not_differ_from_its_own_log() {
+    let names =
+        ('a'..='z').flat_map(|a| ('g'..='k').map(move |b| format!("  called by {a}{b}x\n")));
+    let log = recorded(&format!("no entry\n{}bye", names.collect::<String>()));
+    assert!(!DistinctFailure::of_output(&log).outputs[0].differs_from(&log));
 }
 
 #[test]

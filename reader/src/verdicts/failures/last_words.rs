@@ -245,7 +245,7 @@ impl Search {
     fn visit(&mut self, lines: &[OutputLine<'_>], index: usize) -> bool {
         let line = &lines[index];
         // Rules and closing brackets repeat each other, but do not show that the process was at work.
-        if line.shape.is_empty() && !line.is_detail && !line.is_record {
+        if line.shape.is_empty() && line.is_repeated && !line.is_detail && !line.is_record {
             return true;
         }
 
