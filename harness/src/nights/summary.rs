@@ -400,7 +400,7 @@ fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> 
     gaps
 }
 
-/// Returns whether two runs are known to agree in what decides whether a node can take over.
+/// Returns whether two runs had the same system, number of nodes, and flags that affect a failover.
 fn have_same_setup(journal: &NightJournal, one: &RunRecord, other: &RunRecord) -> bool {
     let flags = ["shards", "relays", "heartbeat", "election", "pre-vote", "upgrade-to"];
     let values = |run| flags.map(|flag| journal.command(run).value(flag));

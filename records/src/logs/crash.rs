@@ -65,7 +65,9 @@ impl Cause {
     }
 }
 
-/// Returns the exception whose trace ends shortly before the report of `error`, as that of a thread which has died.
+/// Returns an uncaught exception that was printed shortly before `error`.
+///
+/// For example, a worker dies of an exception, and its supervisor then raises `error`.
 pub fn exception_before<T: AsRef<str>>(lines: &[T], error: &FatalError) -> Option<Cause> {
     let start = error.report.start;
     let FatalError { source, cause, .. } = find(&lines[..start])?;

@@ -41,7 +41,8 @@ pub(super) fn measure_run(
 
 /// Measures the `wanted` failure of the `runs`, or else all their failures, unless a fix is already cheap to show.
 ///
-/// Returns the [overtime](SeriesRetest::overtime) of the old code. The new code shares its clock, and must not pay for it.
+/// Returns the [overtime](SeriesRetest::overtime) of the old code. The caller adds it to the budget of the new code,
+/// because one clock times both.
 pub(super) fn measure_series(
     player: &Player,
     runs: &[PastRun],

@@ -118,8 +118,10 @@ impl SeriesRetest {
         (run.may_end_early && saves_time(&run.past.folder, limit)).then_some(limit)
     }
 
-    /// Returns the work that the first replays must add to runs which ended early, as with `--fail-fast`. It is granted
-    /// beyond the budget, because it would otherwise take the time of the passes.
+    /// Returns how much longer the first replays take than their original runs.
+    ///
+    /// A run may end early, as with `--fail-fast`, while its replay plays the whole plan. The budget grows by this time,
+    /// so that further replays still fit.
     pub(super) fn overtime(&self) -> Duration {
         let mut overtime = Duration::ZERO;
         for (position, run) in self.runs.iter().enumerate() {

@@ -217,7 +217,7 @@ impl Identity {
         // A failed assertion of C quotes its function and its condition.
         let texts = Vec::from_iter(found.lines.iter().map(|index| lines[*index].text));
         let has_place = names_function(&texts) || cause.message.contains("Assertion `");
-        // The place of a log record may be another than that of a trace beside it.
+        // A trace does not say where a log record was written, so the source line of a record always counts.
         let taken = found.lines.iter().map(|index| &lines[*index]);
         let placed = taken.filter(|line| !has_place || line.is_record);
         let numbers = placed.flat_map(|line| source_lines(line.text));

@@ -244,7 +244,7 @@ impl Search {
     /// Takes the line at `index` or passes over it. Returns whether the search goes on.
     fn visit(&mut self, lines: &[OutputLine<'_>], index: usize) -> bool {
         let line = &lines[index];
-        // Rules and closing brackets repeat each other, but do not show that the process was at work.
+        // Lines without words, such as `-----` and `}`, count as repeated but are no ordinary logging.
         if line.shape.is_empty() && line.is_repeated && !line.is_detail && !line.is_record {
             return true;
         }

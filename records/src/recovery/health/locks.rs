@@ -16,7 +16,7 @@ const LEAST_REFUSALS: u64 = 10;
 const LIMITS_OF_WAITING: u32 = 2;
 /// The workload has left a key once it has passed over it for so many of its usual gaps.
 const GAPS_UNTIL_LEFT: u64 = 20;
-/// It must also have passed over the key for so many times as long as a refusal may take.
+/// A key counts as left only after this multiple of its slowest refusal has passed.
 const WAITS_UNTIL_LEFT: u32 = 2;
 
 #[derive(Debug, Default)]
