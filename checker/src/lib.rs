@@ -205,7 +205,6 @@ mod sort;
 pub mod specs;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod timeline;
 pub mod transactions;
 

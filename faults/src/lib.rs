@@ -57,7 +57,6 @@
 )]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
-#[doc(hidden)]
 pub mod class_name;
 mod classes;
 pub mod clock;
@@ -96,7 +95,6 @@ pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
-#[doc(hidden)]
 pub use moments::PlayMemory;
 pub use moments::{Aim, Catalog, Exploration, Growth, Moment, MomentLog, MomentRecord};
 #[cfg(feature = "mechanisms")]
@@ -112,7 +110,6 @@ pub use proxy::Proxies;
 pub use random::Random;
 pub use released::root::*;
 pub use schedule::Schedule;
-#[doc(hidden)]
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;
 pub use schedule::legacy::fixed::schedule;

@@ -53,7 +53,6 @@ impl Random {
     }
 
     /// Returns a number from 0 to `most`. Each end has a quarter of the draws, and the orders of magnitude share the rest.
-    #[doc(hidden)]
     pub fn extreme(&mut self, most: u64) -> u64 {
         match self.below(4) {
             0 => 0,

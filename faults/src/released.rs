@@ -9,64 +9,46 @@ use std::time::Duration;
 
 pub(crate) mod root {
     pub use super::rounds;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `Capability`")]
     pub use crate::Capability as Power;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `Evidence`")]
     pub use crate::Evidence as Proof;
     #[cfg(feature = "mechanisms")]
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `Proxies`")]
     pub use crate::Proxies as Hub;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `ActivePlans`")]
     pub type Wiring = crate::ActivePlans;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `AcceptPolicy`")]
     pub type Accept = crate::AcceptPolicy;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `AppliedPlan`")]
     pub type Applied = crate::AppliedPlan;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `LinkCounters`")]
     pub type Counters = crate::LinkCounters;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `LinkMode`")]
     pub type Mode = crate::LinkMode;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `FlapPeriod`")]
     pub type Period = crate::FlapPeriod;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `NetworkPlan`")]
     pub type Plan = crate::NetworkPlan;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `PlayedSchedule`")]
     #[cfg(feature = "mechanisms")]
     pub type Played = crate::PlayedSchedule;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `CpuShare`")]
     pub type Ration = crate::CpuShare;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `LinkRule`")]
     pub type Rule = crate::LinkRule;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `PartitionShape`")]
     pub type Shape = crate::PartitionShape;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `ObservedProcess`")]
     pub type Sighting = crate::ObservedProcess;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `ProcessUsage`")]
     pub type Use = crate::ProcessUsage;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `UNCOUNTED_END`")]
     pub const EDGE: std::time::Duration = crate::UNCOUNTED_END;
 }
 
 #[cfg(feature = "mechanisms")]
 pub(crate) mod clock {
-    #[doc(hidden)]
     #[deprecated(note = "moved to `faults::Clock`")]
     pub use crate::Clock;
 
@@ -75,13 +57,11 @@ pub(crate) mod clock {
     use std::os::unix::ffi::OsStrExt;
     use std::path::Path;
 
-    #[doc(hidden)]
     #[deprecated(note = "`NodeClock` needs no library; the dynamic linker ignores this empty one")]
     pub const SHIM: &[u8] = &[];
     /// The environment variable that gives a process the clocks of a [`ClockPage`].
     pub const PAGE_VARIABLE: &str = "HARNESS_CLOCK_PAGE";
 
-    #[doc(hidden)]
     #[deprecated(
         note = "every program can have clocks; ask `Capability::Clock.check_prerequisites()`"
     )]
@@ -126,61 +106,48 @@ pub(crate) mod clock {
 }
 
 pub(crate) mod disk {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `DiskReply`")]
     pub type Answer = crate::disk::DiskReply;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `DiskCounters`")]
     pub type Figures = crate::disk::DiskCounters;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `FlippedBit`")]
     pub type Flipped = crate::disk::FlippedBit;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `LostData`")]
     pub type Lost = crate::disk::LostData;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `DiskCommand`")]
     pub type Order = crate::disk::DiskCommand;
 }
 
 pub(crate) mod message {
-    #[doc(hidden)]
     #[deprecated(note = "moved to `faults::Message`")]
     pub use crate::Message;
 }
 
 #[cfg(feature = "mechanisms")]
 pub(crate) mod namespace {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `IdMaps`")]
     pub type Entry = crate::disk::namespace::IdMaps;
 }
 
 #[cfg(feature = "mechanisms")]
 pub(crate) mod netns {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `NamespaceHandle`")]
     pub type Door = crate::netns::NamespaceHandle;
 }
 
 #[cfg(feature = "mechanisms")]
 pub(crate) mod proxy {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `Proxies`")]
     pub use crate::proxy::Proxies as Hub;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `ProxyError`")]
     pub use crate::proxy::ProxyError as HubError;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `AddressBlock`")]
     pub type Block = crate::proxy::AddressBlock;
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `AcceptedConnection`")]
     pub type Call = crate::proxy::AcceptedConnection;
 }
 
 pub(crate) mod registry {
-    #[doc(hidden)]
     #[deprecated(note = "use `needs(class, Capability::Disk)`")]
     #[must_use]
     pub fn is_of_disk(class: &str) -> bool {
@@ -222,7 +189,6 @@ impl Round {
 }
 
 impl Capability {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `check_prerequisites`")]
     pub fn machine(self) -> Result<(), String> {
         self.check_prerequisites()
@@ -230,7 +196,6 @@ impl Capability {
 }
 
 impl Context<'_> {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `sleep`")]
     pub async fn rest(&self, time: Duration) -> bool {
         self.sleep(time).await
@@ -239,7 +204,6 @@ impl Context<'_> {
 
 #[cfg(feature = "mechanisms")]
 impl Namespaces {
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `handle`")]
     #[must_use]
     pub fn door(&self, node: NodeId) -> Option<NamespaceHandle> {
@@ -260,7 +224,6 @@ mod unwinding {
 
 impl crate::Cause {
     /// Reads the cause of a receipt that has only a sentence. The phrases are those of earlier releases, and never change.
-    #[doc(hidden)]
     #[must_use]
     pub fn from_released_reason(reason: &str) -> Self {
         let phrases = [

@@ -73,14 +73,12 @@ mod jsonl;
 mod name;
 mod operation;
 mod pairing;
-#[doc(hidden)]
 pub mod sets;
 mod shell;
 
 pub use encoding::{is_plain, to_plain, to_plain_until};
 pub use error::HistoryError;
 pub use event::{Event, Kind, Nanos, NodeId, ParseNodeIdError, Process};
-#[doc(hidden)]
 pub use exact::normalize_numbers;
 pub use exact::{parse_value, value_text};
 pub use foreign::{

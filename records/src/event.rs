@@ -195,7 +195,6 @@ pub trait Sink: Send + Sync {
     fn emit(&self, at: Duration, event: Event);
 
     /// Handles an event that reports the progress of the work. Only a sink that shows the nodes calls `cluster`.
-    #[doc(hidden)]
     fn emit_with_cluster(&self, at: Duration, event: Event, _cluster: &dyn Fn() -> LiveCluster) {
         self.emit(at, event);
     }

@@ -27,7 +27,6 @@
 pub mod event;
 mod files;
 mod folder;
-#[doc(hidden)]
 pub mod live;
 pub mod logs;
 pub mod plan;

@@ -65,21 +65,18 @@ pub struct AnomalySummary {
 
 impl AnomalySummary {
     /// Returns the name of the anomaly, such as `G2-item`, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
 
     /// Returns whether the `reasons` tell another story than the steps of the violation.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_own_proof(&self) -> bool {
         self.reasons.first().is_some_and(|first| Some(first) != self.sentences.first())
     }
 
     /// Returns the last right answer and the first wrong one.
-    #[doc(hidden)]
     #[must_use]
     pub fn evidence(&self) -> &FailureEvidence {
         &self.evidence

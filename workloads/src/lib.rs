@@ -48,7 +48,6 @@ pub use analysis::alternatives::{Alternatives, alternatives};
 pub use analysis::coverage::{
     CasCounts, Concurrency, FunctionCounts, WorkloadCoverage, workload_coverage,
 };
-#[doc(hidden)]
 pub use analysis::judge::judge_with_evidence;
 pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
@@ -58,17 +57,14 @@ pub use analysis::observations::{
 };
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
-#[doc(hidden)]
 pub use builtin::api;
 pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
 pub use builtin::register::models::{register_model, weaker_register_promise};
 pub use builtin::transactions::{StreamedTransactions, anomaly_in_words, anomaly_phrase};
 pub use builtin::{all, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
-#[doc(hidden)]
 pub use client::error::is_redirect;
 pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
-#[doc(hidden)]
 pub use client::server_fault::ServerFault;
 pub use client::store::{
     COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreProgram, StoreStep,
@@ -80,10 +76,8 @@ pub use decode::datum::Datum;
 pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
 #[cfg(unix)]
-#[doc(hidden)]
 pub use external::ModelOutput;
 pub use external::{ExternalModel, ModelEffects};
-#[doc(hidden)]
 pub use failure_evidence::{Examination, FailureEvidence, TimedOperation};
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;

@@ -123,7 +123,6 @@ pub enum Object {
     /// Any other data type. Violations are explained by the sentences of the check alone.
     Other,
     /// Strings with `read`, `write` and `append`.
-    #[doc(hidden)]
     Text,
 }
 

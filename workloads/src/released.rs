@@ -3,30 +3,24 @@
 use crate::analysis::observations::why_nothing_observed_with;
 use crate::{CasCounts, FunctionCounts, Properties, WorkloadCoverage, by_name, workload_coverage};
 
-#[doc(hidden)]
 #[deprecated(note = "renamed to `IsolationResult`")]
 pub use crate::isolation::IsolationResult as IsolationJudgement;
-#[doc(hidden)]
 #[deprecated(note = "renamed to `LevelVerdict`")]
 pub use crate::isolation::LevelVerdict as LevelFinding;
 
 /// The former name of [`FunctionCounts`].
-#[doc(hidden)]
 #[deprecated(note = "renamed to `FunctionCounts`")]
 pub type Tally = FunctionCounts;
 
 /// The former name of [`WorkloadCoverage`].
-#[doc(hidden)]
 #[deprecated(note = "renamed to `WorkloadCoverage`")]
 pub type Power = WorkloadCoverage;
 
 /// The former name of [`CasCounts`].
-#[doc(hidden)]
 #[deprecated(note = "renamed to `CasCounts`")]
 pub type CasPower = CasCounts;
 
 /// The former name of [`workload_coverage`].
-#[doc(hidden)]
 #[deprecated(note = "renamed to `workload_coverage`")]
 #[must_use]
 pub fn power(history: &history::History, functions: &[&str]) -> WorkloadCoverage {
@@ -34,7 +28,6 @@ pub fn power(history: &history::History, functions: &[&str]) -> WorkloadCoverage
 }
 
 /// Like [`why_nothing_observed_with`], for the built-in workload that the header names.
-#[doc(hidden)]
 #[deprecated(note = "use `why_nothing_observed_with`, which works for any workload")]
 #[must_use]
 pub fn why_nothing_observed(history: &history::History) -> Option<String> {

@@ -50,7 +50,6 @@ pub trait Workload: Sync {
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>>;
 
     /// Returns why the generator needs ever new keys, if it cannot keep a bound. The text follows "because".
-    #[doc(hidden)]
     fn why_keys_grow(&self) -> Option<&'static str> {
         None
     }
@@ -68,13 +67,11 @@ pub trait Workload: Sync {
     }
 
     /// Returns whether `answer` says that the system has not made the change of [`Self::recovery`].
-    #[doc(hidden)]
     fn is_declined(&self, _recovery: &Invocation, _answer: &Value) -> bool {
         false
     }
 
     /// Returns the functions that cannot complete in some state, if it is known that all others can.
-    #[doc(hidden)]
     fn waiting_functions(&self) -> Option<BTreeSet<&'static str>> {
         None
     }
@@ -91,7 +88,6 @@ pub trait Workload: Sync {
     }
 
     /// Returns the program that performs the operations on any client, if they do not go to it unchanged.
-    #[doc(hidden)]
     fn on_client(&self) -> Option<ClientProgram> {
         None
     }
@@ -123,7 +119,6 @@ pub trait Workload: Sync {
     ///
     /// # Errors
     /// As for [`Self::judge`].
-    #[doc(hidden)]
     fn judge_with_evidence(
         &self,
         history: &History,

@@ -30,7 +30,6 @@ pub trait StateMachine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     }
 
     /// Implements [`check`](crate::check). It is a method so that a [`Spec`] can replace it.
-    #[doc(hidden)]
     fn check_operations(&self, history: Vec<Operation<Self::Op, Self::Ret>>) -> Report {
         decide_history(&Stepped(self.clone()), history)
     }

@@ -25,12 +25,9 @@ pub mod registry;
 mod shutdown;
 mod traffic;
 
-#[doc(hidden)]
 pub use disks::NodeReply;
-#[doc(hidden)]
 pub use forms::SmallForm;
 pub use own::{OwnClass, OwnClasses};
-#[doc(hidden)]
 pub use partition::PeerScope;
 
 use crate::fault::Fault;

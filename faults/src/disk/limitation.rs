@@ -34,7 +34,6 @@ pub enum Limitation {
 
 impl Limitation {
     /// Returns whether a call failed. Otherwise the disk was more lenient than a real one.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_refusal(self) -> bool {
         !matches!(

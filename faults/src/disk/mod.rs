@@ -273,10 +273,8 @@ pub enum StateCommand {
     /// Ask how the writing has ended.
     Poll,
     /// Keep snapshots of the server's first start, until [`WatchCommand::EndSetUp`].
-    #[doc(hidden)]
     BeginFirstStart,
     /// Make the oldest snapshot of the first start the current one. Everything survives in its states.
-    #[doc(hidden)]
     NextOfFirstStart,
 }
 

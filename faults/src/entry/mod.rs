@@ -192,7 +192,6 @@ impl Entry {
 
     /// Returns `how` without the options that all classes have. One that cannot be read stays, so that the class
     /// rejects it.
-    #[doc(hidden)]
     #[must_use]
     pub fn class_options(&self) -> Value {
         let mut options = self.how.clone();

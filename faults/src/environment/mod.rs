@@ -94,7 +94,6 @@ pub trait Environment: Send + Sync {
     fn leader(&self) -> Option<NodeId>;
 
     /// Returns all nodes that lead, in a system that has several leaders by design. Otherwise empty.
-    #[doc(hidden)]
     fn leaders(&self) -> Vec<NodeId> {
         Vec::new()
     }
@@ -198,7 +197,6 @@ pub trait Environment: Send + Sync {
     }
 
     /// Returns the share of the time that the plan gives a source of rounds, or `None` for its usual share.
-    #[doc(hidden)]
     fn share(&self, _source: &str) -> Option<u32> {
         None
     }
@@ -227,13 +225,11 @@ pub trait Environment: Send + Sync {
     fn kill(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
 
     /// Returns whether [`shut_down`](Self::shut_down) is likely to end a node in an orderly way.
-    #[doc(hidden)]
     fn can_shut_down(&self) -> bool {
         false
     }
 
     /// Stops the node as an operator would, kills it if it is late, and returns once the process is gone.
-    #[doc(hidden)]
     fn shut_down(&self, _node: NodeId) -> TryFuture<'_, ObservedShutdown> {
         Box::pin(async { Err(EnvironmentError("these nodes can only be killed".to_owned())) })
     }

@@ -28,7 +28,6 @@ pub struct ObservedProcess {
 }
 
 /// What became of a process that was told to stop.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedShutdown {
     pub process: ObservedProcess,

@@ -144,7 +144,6 @@ impl Receipt {
     }
 
     /// Returns the errors of all commands of an [own class](crate::OwnClass), on all nodes and in all turns.
-    #[doc(hidden)]
     #[must_use]
     pub fn command_errors(&self) -> Vec<&str> {
         if self.in_effect.is_none() {
@@ -160,7 +159,6 @@ impl Receipt {
 
     /// Returns whether the fault is known to have run only commands that lose no node. The receipts of 0.8.0 do not
     /// tell.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_harmless_commands(&self) -> bool {
         self.evidence["loses_node"] == false
@@ -179,21 +177,18 @@ impl Receipt {
     }
 
     /// Returns the [kind of node](crate::NodeKind) that the entry named.
-    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> Option<&str> {
         self.how.get(KIND)?.as_str()
     }
 
     /// Returns the failover time that was measured during the fault.
-    #[doc(hidden)]
     #[must_use]
     pub fn failover(&self) -> Option<Duration> {
         self.evidence.get(FAILOVER)?.as_u64().map(Duration::from_millis)
     }
 
     /// Adds a failover time to the evidence, if the fault has left any.
-    #[doc(hidden)]
     pub fn set_failover(&mut self, time: Duration) {
         if self.evidence.is_object() {
             self.evidence[FAILOVER] = serde_json::json!(time.as_millis());

@@ -313,50 +313,42 @@ pub trait Fault: Send + Sync {
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence>;
 
     /// Returns what the injection alone proves, for the receipt of a fault that could not be healed.
-    #[doc(hidden)]
     fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
         None
     }
 
     // Former names. The methods of a trait cannot move to `released`.
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `check_prerequisites`")]
     fn machine(&self) -> Result<(), String> {
         self.check_prerequisites()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `why_ineffective`")]
     fn cannot_bite(&self, nodes: usize) -> Option<String> {
         self.why_ineffective(nodes)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `why_over_budget`")]
     fn beyond(&self, budget: &Budget) -> Option<String> {
         self.why_over_budget(budget)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `replaces_leader`")]
     fn unseats(&self, draft: &Draft) -> bool {
         self.replaces_leader(draft)
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `pairs_with_isolation`")]
     fn joins(&self) -> bool {
         self.pairs_with_isolation()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `shortest_duration`")]
     fn shortest(&self) -> Duration {
         self.shortest_duration()
     }
 
-    #[doc(hidden)]
     #[deprecated(note = "renamed to `sustain`")]
     fn go_on<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         self.sustain(context, seen)

@@ -32,7 +32,6 @@
 mod active;
 #[cfg(feature = "mechanisms")]
 mod call;
-#[doc(hidden)]
 pub mod calls;
 #[cfg(feature = "mechanisms")]
 mod connection;
@@ -79,29 +78,24 @@ pub trait Messages: Send + Sync {
     fn release(&self);
 
     /// Returns whether `duplicate` and `replay` in a rule have an effect.
-    #[doc(hidden)]
     fn can_repeat(&self) -> bool {
         true
     }
 
     /// Returns the ports that have carried a protocol on which rules cannot act, each with that protocol.
-    #[doc(hidden)]
     fn untouched(&self) -> BTreeSet<(u16, &'static str)> {
         BTreeSet::new()
     }
 
     /// Returns whether the messages are read as those of Raft. The next two methods do nothing otherwise.
-    #[doc(hidden)]
     fn reads_raft(&self) -> bool {
         false
     }
 
     /// Like [`begin`](Self::begin), for a rule that holds the requests for votes until they have a rival.
-    #[doc(hidden)]
     fn hold_votes(&self, _id: u64, _links: BTreeSet<Link>) {}
 
     /// Carries out a command about the moments of a node's messages, as a disk does for its own moments.
-    #[doc(hidden)]
     fn watch(&self, _node: NodeId, _command: &WatchCommand) -> Sightings {
         Sightings::default()
     }

@@ -70,7 +70,6 @@ impl Relays {
     ///
     /// # Errors
     /// As for [`start_on`](Self::start_on), or if there are too many targets.
-    #[doc(hidden)]
     pub fn start_within(
         network: &PacketNetwork,
         targets: &BTreeSet<(NodeId, u16)>,
@@ -141,7 +140,6 @@ impl Relays {
     }
 
     /// Shows all calls to `watch`. The nodes must not have started yet.
-    #[doc(hidden)]
     pub fn show_calls_to(&self, watch: Arc<CallWatch>) {
         self.rules.watch.get_or_init(|| watch);
     }

@@ -48,11 +48,9 @@ pub struct MomentLog {
     #[serde(skip)]
     pub replayed: Vec<Schedule>,
     /// Their sources. Empty if an earlier release recorded them.
-    #[doc(hidden)]
     #[serde(skip)]
     pub replayed_sources: Vec<String>,
     /// The themes and the pairs of actions that this run and earlier ones have played.
-    #[doc(hidden)]
     #[serde(skip)]
     pub played: PlayMemory,
     /// How many connections each node had opened and accepted when it was last watched.

@@ -45,7 +45,6 @@ pub enum Moment {
 
 impl Moment {
     /// Returns the moment of a log line. Lines that differ only in numbers, ids and folders have the same one.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_line(line: &str) -> Self {
         let kind = line_kind(line);

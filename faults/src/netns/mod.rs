@@ -18,7 +18,6 @@
 //! - a namespace exists as long as a process or socket is in it, or a [`Namespaces`], a [`NamespaceHandle`] or a proxy
 //!   refers to it. Nothing is left behind.
 
-#[doc(hidden)]
 pub mod descriptors;
 mod holder;
 mod machine;

@@ -75,7 +75,6 @@ impl Budget {
     ///
     /// # Errors
     /// Names the offending entries.
-    #[doc(hidden)]
     pub fn check(&self, entries: &[Entry], nodes: usize, counting: Counting) -> Result<(), String> {
         // The load only grows when a fault starts, so checking the start times is enough.
         let mut by_start = Vec::from_iter(entries);

@@ -40,7 +40,6 @@ pub fn main() -> Exit {
 }
 
 /// Like [`main`], but also returns the exit code as a number. An undecided `retest` has a code that [`Exit`] lacks.
-#[doc(hidden)]
 #[must_use]
 pub fn main_with_code() -> (Exit, u8) {
     if std::env::args_os().len() == 1 {

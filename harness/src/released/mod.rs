@@ -16,32 +16,25 @@ mod unwinding {
     impl RefUnwindSafe for crate::engine::observer::Observer {}
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts::judging`")]
 pub mod check;
-#[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod cli;
-#[doc(hidden)]
 #[deprecated(note = "use `harness::deployment`")]
 pub mod deploy {
     pub use runner::released::deploy::*;
 }
-#[doc(hidden)]
 #[deprecated(note = "use `harness::commands::node`")]
 #[cfg(feature = "reference")]
 pub mod node;
 pub(crate) mod parts;
-#[doc(hidden)]
 #[deprecated(note = "use `harness::plans`")]
 pub mod plan;
-#[doc(hidden)]
 #[deprecated(note = "use `harness::systems`")]
 pub mod system {
     pub use runner::released::system::*;
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use the parts that the crate's documentation lists")]
 pub use crate::{
     commands::{generate, hunt, list, serve, shrink},
@@ -54,11 +47,9 @@ pub use crate::{
 };
 
 #[cfg(feature = "reference")]
-#[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub use crate::commands::{client, simulate};
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::deployment::supervisor`")]
 pub mod guardian {
     pub use runner::deployment::supervisor::*;
@@ -68,14 +59,12 @@ pub mod guardian {
     pub use runner::systems::READY_FD;
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod night {
     pub use crate::commands::merge::execute as merge;
     pub use crate::commands::nightly::execute;
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod series {
     use records::values::exit::{Exit, Failure};
@@ -85,7 +74,6 @@ pub mod series {
     }
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::output::terminal`")]
 pub mod terminal {
     #[cfg(feature = "reference")]
@@ -97,11 +85,9 @@ pub mod terminal {
     };
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts`")]
 pub mod verdict;
 
-#[doc(hidden)]
 #[deprecated(note = "use `harness::engine`")]
 pub mod run {
     pub use crate::engine::{RunResult, Signals};

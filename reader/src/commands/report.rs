@@ -29,7 +29,6 @@ pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
 }
 
 /// Like [`execute`], but judges by the `model` if there is one.
-#[doc(hidden)]
 pub fn execute_with(
     args: &ReportArgs,
     model: Option<&'static ExternalModel>,

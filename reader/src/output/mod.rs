@@ -5,13 +5,10 @@
 //! `exhibits` proves a failure that has no counterexample. Nothing here judges: it shows verdicts that exist.
 
 pub mod drawing;
-#[doc(hidden)]
 pub mod exchanges;
-#[doc(hidden)]
 pub mod exhibits;
 pub(crate) mod export;
 mod failure_lines;
-#[doc(hidden)]
 pub mod junit;
 pub(crate) mod log_text;
 mod next_steps;

@@ -30,7 +30,6 @@ impl Check {
         self
     }
 
-    #[doc(hidden)]
     pub fn symptom(&self) -> &str {
         self.get_str(SYMPTOM).unwrap_or_else(|| self.released_symptom())
     }

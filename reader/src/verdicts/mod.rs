@@ -23,25 +23,18 @@ mod causes;
 pub(crate) mod checks;
 mod document;
 pub(crate) mod evidence;
-#[doc(hidden)]
 pub mod explanation;
-#[doc(hidden)]
 pub mod failures;
 pub mod judging;
-#[doc(hidden)]
 pub mod trials;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.
 pub use crate::released::checks::*;
-#[doc(hidden)]
 pub use checks::coverage::classes::ClassTests;
 pub use checks::planted::planted;
-#[doc(hidden)]
 pub use checks::raft::RaftRules;
 pub use checks::revisions::{name_lease_bug, revisions};
-#[doc(hidden)]
 pub use checks::shards::ShardComparison;
-#[doc(hidden)]
 pub use checks::{coverage, limits::can_fail_from_missing_file};
 pub(crate) use document::fact;
 pub use document::{
@@ -49,9 +42,7 @@ pub use document::{
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
     UnknownKey, VerdictDocument, Violation,
 };
-#[doc(hidden)]
 pub use document::{CheckName, RaftRule, Reason};
 pub use evidence::injection::detail;
-#[doc(hidden)]
 pub use evidence::{facts::is_handover, injection};
 pub use records::values::verdict::Verdict;

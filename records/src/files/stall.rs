@@ -29,25 +29,21 @@ pub struct Stalls {
 
 impl Stalls {
     /// Describes a host, or the way to it, that has stood still for this long.
-    #[doc(hidden)]
     pub fn from_silence(silence: Duration) -> Self {
         Self { stall_max_ms: millis(silence), starved: silence >= STARVED_HOST, ..Self::default() }
     }
 
     /// Takes an agent's sample. One stall of a host starves the run as soon as a silence of that length does.
-    #[doc(hidden)]
     pub fn from_host(sample: Self) -> Self {
         Self { starved: sample.starved || sample.stall_max_ms >= millis(STARVED_HOST), ..sample }
     }
 
     /// Returns the longest delay.
-    #[doc(hidden)]
     pub fn longest(&self) -> Duration {
         Duration::try_from_secs_f64(self.stall_max_ms / 1000.0).unwrap_or_default()
     }
 
     /// Returns the worse of the two for each figure.
-    #[doc(hidden)]
     pub fn worst(self, other: Self) -> Self {
         let both = |a: Option<f64>, b| a.into_iter().chain(b);
         Self {

@@ -45,7 +45,6 @@ impl JsonLines {
     }
 
     /// Like [`Self::start`], for a file that must not exist yet.
-    #[doc(hidden)]
     pub fn create(path: &Path, header: &impl Serialize) -> Result<Self, ResultsError> {
         start_file(path, |file| Self::start(file, header))
     }

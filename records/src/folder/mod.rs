@@ -48,7 +48,6 @@ pub enum ResultsError {
 }
 
 impl ResultsError {
-    #[doc(hidden)]
     pub fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { action, path: path.to_owned(), source }
     }
@@ -106,13 +105,11 @@ impl RunFolder {
     }
 
     /// Returns the folder at `root`, in which a host keeps its part of a run.
-    #[doc(hidden)]
     pub fn at(root: &Path) -> Self {
         Self { root: root.to_owned() }
     }
 
     /// Returns the path of the file that collects an archive from a host. It has this name only for a moment.
-    #[doc(hidden)]
     pub fn transfer(&self) -> PathBuf {
         self.root.join("transfer")
     }
@@ -150,67 +147,56 @@ impl RunFolder {
     }
 
     /// Returns the path of the inputs and digests of a run in an emulated machine.
-    #[doc(hidden)]
     pub fn exact_json(&self) -> PathBuf {
         self.root.join("exact.json")
     }
 
     /// Returns the path of the console of an emulated machine.
-    #[doc(hidden)]
     pub fn console(&self) -> PathBuf {
         self.root.join("console.log")
     }
 
     /// Returns the path of the core file of a node's process. The file exists only after `--stop-at`.
-    #[doc(hidden)]
     pub fn node_core(&self, node: NodeId, pid: i32) -> PathBuf {
         self.node(node).join(format!("core.{pid}"))
     }
 
     /// Returns the path of the packet network's counters.
-    #[doc(hidden)]
     pub fn network_json(&self) -> PathBuf {
         self.root.join("network.json")
     }
 
     /// Returns the path of the packets. The file exists only with `--capture`.
-    #[doc(hidden)]
     pub fn capture(&self) -> PathBuf {
         self.root.join("capture.pcapng")
     }
 
     /// Returns the path of the messages around the first failure.
-    #[doc(hidden)]
     pub fn messages(&self) -> PathBuf {
         self.root.join("messages.jsonl")
     }
 
     /// Returns the path of the folder in which a node records its messages. It is removed after the run.
-    #[doc(hidden)]
     pub fn node_ring(&self, node: NodeId) -> PathBuf {
         node_ring(&self.node_data(node))
     }
 
     /// Returns the path of the folder for one backup and its restored cluster. It is removed as soon as that was read.
-    #[doc(hidden)]
     pub fn restore(&self, number: u64) -> PathBuf {
         self.root.join(format!("restore-{number}"))
     }
 
     /// Returns the path of what nodes and the user's programs have stated.
-    #[doc(hidden)]
     pub fn assertions(&self) -> PathBuf {
         self.root.join("assertions.jsonl")
     }
 
     /// Returns the folder to which one execution of a program writes its assertions. It is removed afterwards.
-    #[doc(hidden)]
     pub fn program_assertions(&self, execution: u64) -> PathBuf {
         self.root.join(format!("program-{execution}"))
     }
 
     /// Returns the path of the program that asks for a quiet period. It is removed after the run.
-    #[doc(hidden)]
     pub fn stop_faults(&self) -> PathBuf {
         self.root.join("stop-faults")
     }
@@ -248,43 +234,36 @@ impl RunFolder {
     }
 
     /// Returns the path of the calls between nodes. The file exists only if the system's file has `grpc_peers`.
-    #[doc(hidden)]
     pub fn calls(&self) -> PathBuf {
         self.root.join("calls.jsonl")
     }
 
     /// Returns the path of the observed maps and replicas. The file exists only in a run with shards.
-    #[doc(hidden)]
     pub fn shards(&self) -> PathBuf {
         self.root.join("shards.jsonl")
     }
 
     /// Returns the path of the measured waits. Runs of earlier releases have no such file.
-    #[doc(hidden)]
     pub fn waits(&self) -> PathBuf {
         self.root.join("waits.jsonl")
     }
 
     /// Returns the path of the limits of the harness that the run has met.
-    #[doc(hidden)]
     pub fn limits(&self) -> PathBuf {
         self.root.join("limits.jsonl")
     }
 
     /// Returns the path of the limitations of the simulated disks.
-    #[doc(hidden)]
     pub fn disks(&self) -> PathBuf {
         self.root.join("disks.json")
     }
 
     /// Returns the path of the crash states that were tried.
-    #[doc(hidden)]
     pub fn states(&self) -> PathBuf {
         self.root.join("states.jsonl")
     }
 
     /// Returns the path of the lengths that the records had at the verdict.
-    #[doc(hidden)]
     pub fn inventory(&self) -> PathBuf {
         self.root.join("inventory.json")
     }
@@ -308,43 +287,36 @@ impl RunFolder {
     }
 
     /// Returns the path of the schedule that `harness shrink` has found.
-    #[doc(hidden)]
     pub fn shrunk_schedule(&self) -> PathBuf {
         self.root.join("shrunk.toml")
     }
 
     /// Like [`Self::shrunk_schedule`], for a failure that is not the gravest.
-    #[doc(hidden)]
     pub fn shrunk_schedule_of(&self, id: &str) -> PathBuf {
         self.root.join(format!("shrunk-{}.toml", id.replace('/', "-")))
     }
 
     /// Returns the path of the causes that `harness shrink` has measured.
-    #[doc(hidden)]
     pub fn causes(&self) -> PathBuf {
         self.root.join("causes.json")
     }
 
     /// Returns the path of the prose description of the shrunk schedule.
-    #[doc(hidden)]
     pub fn shrunk_steps(&self) -> PathBuf {
         self.shrunk_schedule().with_extension("md")
     }
 
     /// Returns the path of the folder for the runs of `harness shrink`.
-    #[doc(hidden)]
     pub fn shrink_trials(&self) -> PathBuf {
         self.root.join("shrink")
     }
 
     /// Returns the path of the folder for the runs of `harness retest`.
-    #[doc(hidden)]
     pub fn retests(&self) -> PathBuf {
         self.root.join("retest")
     }
 
     /// Returns the path of the file that says how often the run's failures occur.
-    #[doc(hidden)]
     pub fn rate_json(&self) -> PathBuf {
         self.root.join("rate.json")
     }
@@ -356,49 +328,41 @@ impl RunFolder {
     }
 
     /// Returns the path of the folder for the files about containers.
-    #[doc(hidden)]
     pub fn containers(&self) -> PathBuf {
         self.root.join("containers")
     }
 
     /// Returns the path of the file that Compose reads after the user's.
-    #[doc(hidden)]
     pub fn compose_override(&self) -> PathBuf {
         self.containers().join("override.json")
     }
 
     /// Returns the path of the output of Compose.
-    #[doc(hidden)]
     pub fn compose_log(&self) -> PathBuf {
         self.containers().join("compose.log")
     }
 
     /// Returns the path of the log of a container that is no node.
-    #[doc(hidden)]
     pub fn container_log(&self, container: &str) -> PathBuf {
         self.containers().join(format!("{container}.log"))
     }
 
     /// Returns the path of the link by which the replicas of a service reach their own folders.
-    #[doc(hidden)]
     pub fn replica_link(&self, service: &str) -> PathBuf {
         self.containers().join(format!("{service}.link"))
     }
 
     /// Returns the path of the library that replaces that of the Antithesis SDKs in containers.
-    #[doc(hidden)]
     pub fn sdk_library(&self) -> PathBuf {
         self.containers().join("libvoidstar.so")
     }
 
     /// Returns the path of the folder that a container sees as `/run/harness`.
-    #[doc(hidden)]
     pub fn container_assertions(&self, container: &str) -> PathBuf {
         self.root.join("assertions").join(container)
     }
 
     /// Returns the path of the output of the set-up command.
-    #[doc(hidden)]
     pub fn setup_log(&self) -> PathBuf {
         self.root.join("setup.log")
     }
@@ -410,7 +374,6 @@ impl RunFolder {
     }
 
     /// Returns the logs of the nodes, the other containers, the set-up command and the clients. Some may be missing.
-    #[doc(hidden)]
     pub fn logs(&self) -> Vec<LogFile> {
         let names = |folder: PathBuf| {
             let entries = fs::read_dir(folder).into_iter().flatten().flatten();
@@ -471,7 +434,6 @@ impl RunFolder {
     }
 
     /// Removes the folders in which `nodes` nodes have recorded their messages.
-    #[doc(hidden)]
     pub fn remove_rings(&self, nodes: u16) -> Result<(), ResultsError> {
         (1..=nodes).try_for_each(|number| remove_folder(&self.node_ring(NodeId(number))))
     }

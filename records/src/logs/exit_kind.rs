@@ -43,7 +43,6 @@ pub const ORDER_ADVICE: &str =
     "if the server needs another kind of node in order to start, name that kind in `start_after`";
 
 /// A node that `restart_on` may start again has stayed up if it was ready for so long.
-#[doc(hidden)]
 pub const STEADY: Duration = Duration::from_secs(5);
 
 /// Returns the advice for a plain exit.

@@ -7,10 +7,8 @@
 //! `fatal_error`, `report`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended,
 //! and `frames` and `raisers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records.
 
-#[doc(hidden)]
 pub mod crash;
 pub mod cross_device;
-#[doc(hidden)]
 pub mod exit_kind;
 pub mod fatal_error;
 pub(crate) mod frames;

@@ -80,13 +80,11 @@ pub(crate) fn sanitizer_place(line: &str) -> Option<&str> {
 
 /// Returns whether LeakSanitizer says that it cannot search for leaks, as in a traced process. It then replaces the
 /// program's exit status by a failure or an abort.
-#[doc(hidden)]
 pub fn is_failed_leak_check(line: &str) -> bool {
     line.contains("==LeakSanitizer has encountered a fatal error")
 }
 
 /// Returns the file that the option `log_path` names, if the variable holds the options of a sanitizer.
-#[doc(hidden)]
 pub fn sanitizer_log_path<'a>(variable: &str, options: &'a str) -> Option<&'a str> {
     if !variable.ends_with("SAN_OPTIONS") && variable != "GORACE" {
         return None;

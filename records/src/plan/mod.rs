@@ -250,7 +250,6 @@ impl PlanRecord {
     }
 
     /// Returns whether no new key ever replaces an old one.
-    #[doc(hidden)]
     pub fn has_bounded_keys(&self) -> bool {
         self.retire_operations == workloads::Settings::NEVER
     }

@@ -42,14 +42,12 @@ pub struct Pacing {
     pub keeps_keys: bool,
     /// Whether clients keep the usual spelling of their operations, because `--faults` has the word `-spelling`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub keeps_spelling: bool,
     /// Whether a power loss may take what the servers of a system file left unsynced in their first start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tests_first_start: bool,
     /// Whether the run has the system's default timers, because the machine was too busy for those of fast rounds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_slower_timers: bool,
     /// The least length of the work, if it goes on until the run has tested enough.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 impl PlanRecord {
     /// Returns whether the system claims that the other nodes serve while `away` are lost.
-    #[doc(hidden)]
     pub fn survives_without(&self, away: &[NodeId]) -> bool {
         let is_spared = |nodes: usize, lost: usize, down: usize| lost <= down && 2 * lost < nodes;
         if self.kinds.is_empty() {
@@ -19,7 +18,6 @@ impl PlanRecord {
     }
 
     /// Returns whether clients work on a system that claims to serve without some node.
-    #[doc(hidden)]
     pub fn survives_some_loss(&self) -> bool {
         !self.has_only_programs()
             && (1..=self.nodes).any(|node| self.survives_without(&[NodeId(node)]))
@@ -29,7 +27,6 @@ impl PlanRecord {
     ///
     /// Returns `None` if the system states no limit, or states that no node takes over from another. The lost node may
     /// then be the only one that takes writes, or the only one that has a key.
-    #[doc(hidden)]
     pub fn failover_limit(&self) -> Option<Duration> {
         let is_claimed =
             !self.recovery_unclaimed && !self.pacing.is_leaderless && self.survives_some_loss();
@@ -38,7 +35,6 @@ impl PlanRecord {
 
     /// Returns whether the cluster can lose a node as soon as the work begins. Nodes of several kinds may serve before
     /// they have found each other, as a Redis master does before its sentinels know the replicas.
-    #[doc(hidden)]
     pub fn is_whole_at_start(&self) -> bool {
         self.kinds.is_empty()
     }

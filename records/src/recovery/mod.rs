@@ -263,7 +263,6 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    #[doc(hidden)]
     pub fn new(claim: Claim, lost: LostTime) -> Self {
         let replicas = ReplicaDuties::new(&claim.kinds, claim.limit);
         Self { claim, lost, replicas, ..Self::default() }
@@ -271,7 +270,6 @@ impl Recovery {
 
     /// Advances the state machine by one input that happened at `time`. Each injection and each heal begins a new
     /// period.
-    #[doc(hidden)]
     pub fn step(&mut self, time: Nanos, input: Input<'_>) {
         self.now = self.now.max(time);
 
@@ -401,7 +399,6 @@ impl Recovery {
         self.active.is_empty() && self.period.after.is_some()
     }
 
-    #[doc(hidden)]
     pub fn is_healthy(&self) -> bool {
         // The next fault must not repair a node that is about to miss its limit.
         let may_miss =
@@ -410,19 +407,16 @@ impl Recovery {
     }
 
     /// Returns whether some node lacks its role or is behind, and has time left.
-    #[doc(hidden)]
     pub fn awaits_replicas(&self) -> bool {
         let mut waits = self.replicas.open().map(|delay| delay.wait);
         waits.any(|wait| !self.lost.has_expired(wait.from, wait.to, self.claim.limit))
     }
 
     /// Returns what shows that a running node has never followed.
-    #[doc(hidden)]
     pub fn absence(&self, node: NodeId) -> Option<Absence> {
         if self.down.contains_key(&node) { None } else { self.replicas.absence(node) }
     }
 
-    #[doc(hidden)]
     pub fn state(&self) -> RecoveryState {
         // The delay of a replica or a shard has no client attempts, so no success ends it. It counts as over once the
         // cluster is healthy.
@@ -441,20 +435,17 @@ impl Recovery {
     }
 
     /// Returns whether the system has missed its stated limit in any period.
-    #[doc(hidden)]
     pub fn has_missed_limit(&self) -> bool {
         let earlier = self.earlier.iter().flat_map(|(_, delays)| delays);
         earlier.chain(&self.delays_so_far()).any(|delay| self.is_proven(delay))
     }
 
     /// Returns whether a duty has taken the limit, stated or not, and is still open.
-    #[doc(hidden)]
     pub fn has_open_delay(&self) -> bool {
         self.delays_so_far().iter().any(|delay| !delay.wait.has_ended && !delay.is_doubtful())
     }
 
     /// Returns whether a node is down because it has crashed or did not start again.
-    #[doc(hidden)]
     pub fn has_lost_node(&self) -> bool {
         self.down
             .values()
@@ -477,7 +468,6 @@ impl Recovery {
     }
 
     /// Returns the delays of the current period. A cause comes before its effects.
-    #[doc(hidden)]
     pub fn delays(&self, has_run_ended: bool) -> Vec<Delay> {
         // A node that is down may rightly take its keys with it.
         let is_whole = self.down.is_empty();
@@ -524,19 +514,16 @@ impl Recovery {
 
     /// Returns after how long a silence during a fault a failing client is replaced, because it may know only the old
     /// leader. `None` if no fault is in effect, or if no silence can break a claim.
-    #[doc(hidden)]
     pub fn client_patience_in_fault(&self) -> Option<Duration> {
         (self.claim.is_stated && !self.is_healed()).then(|| self.claim.limit / CLIENTS_PER_SILENCE)
     }
 
     /// Returns the periods that have ended with delays.
-    #[doc(hidden)]
     pub fn earlier_delays(&self) -> &[(CalmPeriod, Vec<Delay>)] {
         &self.earlier
     }
 
     /// Returns what clients have asked of the running nodes since the last heal.
-    #[doc(hidden)]
     pub fn services(&self) -> impl Iterator<Item = (Service, &Streak)> {
         self.service.streaks().filter(|(service, _)| {
             self.is_healed()
@@ -548,25 +535,21 @@ impl Recovery {
     }
 
     /// Returns whether the node runs and has clients. An unexpected exit is left to the check `crashes`.
-    #[doc(hidden)]
     pub fn must_serve(&self, node: NodeId) -> bool {
         self.claim.serving.contains(&node) && !self.down.contains_key(&node)
     }
 
     /// Returns the nodes that a fault has left down.
-    #[doc(hidden)]
     pub fn left_down(&self) -> impl Iterator<Item = NodeId> {
         let is_ours = |cause: &ExitCause| matches!(cause, ExitCause::Fault | ExitCause::Permitted);
         self.down.iter().filter(move |(_, cause)| is_ours(cause)).map(|(node, _)| *node)
     }
 
-    #[doc(hidden)]
     pub fn period(&self) -> CalmPeriod {
         self.period
     }
 
     /// Returns the observation that `node` is behind, if its time has run out and that is not yet recorded.
-    #[doc(hidden)]
     pub fn newly_behind(&self, node: NodeId) -> Option<Observed> {
         let (since, index, target) = self.health.lag(node)?;
         let is_recorded = |delay: &Delay| matches!(delay.duty, Duty::CatchUp { node: other, .. } if other == node);

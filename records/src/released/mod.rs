@@ -3,7 +3,6 @@
 //! `crash` reads a log as 0.7.0 did, and `omitted` reads why an old plan left out a class.
 
 mod conversion;
-#[doc(hidden)]
 pub mod crash;
 pub(crate) mod omitted;
 #[cfg(test)]

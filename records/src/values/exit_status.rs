@@ -25,30 +25,25 @@ impl ExitStatus {
     }
 
     /// Returns whether this signal ended the process. A shell reports the signal that ended its command by a code.
-    #[doc(hidden)]
     pub fn is_signal(self, signal: i32) -> bool {
         self == Self::Signal(signal) || self == Self::Code(128 + signal)
     }
 
-    #[doc(hidden)]
     pub fn is_processor_fault(self) -> bool {
         [SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP].into_iter().any(|signal| self.is_signal(signal))
     }
 
-    #[doc(hidden)]
     pub fn is_crash_signal(self) -> bool {
         self.is_processor_fault() || self.is_signal(SIGABRT)
     }
 
     /// Returns whether the process ended with code 0, or by a signal that asks for its end.
-    #[doc(hidden)]
     pub fn is_obedient(self) -> bool {
         self.is_success()
             || [SIGTERM, SIGINT, SIGKILL].into_iter().any(|signal| self.is_signal(signal))
     }
 
     /// Returns whether the status is one of these exit codes. A signal that asks for the end counts as its code in a shell.
-    #[doc(hidden)]
     pub fn is_among(self, codes: &[i32]) -> bool {
         match self {
             Self::Code(code) => codes.contains(&code),

@@ -35,22 +35,17 @@
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
-#[doc(hidden)]
 pub mod assertions;
 mod audit;
-#[doc(hidden)]
 pub mod containers;
 mod environment;
 mod error;
-#[doc(hidden)]
 pub mod hosts;
-#[doc(hidden)]
 pub mod launcher;
 mod leak;
 mod logs;
 mod node_process;
 mod process_log;
-#[doc(hidden)]
 pub mod released;
 mod reports;
 mod settings;
@@ -59,12 +54,10 @@ mod stopping;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod traffic;
 
 pub use environment::{RealEnvironment, RunObserver};
 pub use error::DeployError;
-#[doc(hidden)]
 pub use launcher::HostRecord;
 pub use launcher::disk_server;
 pub use leak::Leak;
@@ -73,13 +66,10 @@ pub use node_process::NodeProcess;
 pub use process_log::{EventListener, NodeEvent, NodeExit};
 pub use records::deployment::{DeploymentRecord, NodeRecord};
 pub use reports::crashes::PanicSearch;
-#[doc(hidden)]
 pub use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
-#[doc(hidden)]
 pub use starting::mounts;
-#[doc(hidden)]
 pub use starting::sandbox::{Sandbox, SandboxServer};
 pub use stopping::Stopped;
 pub use traffic::check_caller_search;
@@ -148,23 +138,19 @@ impl Deployment {
         self.tested_system().leak()
     }
 
-    #[doc(hidden)]
     pub fn tested_system(&self) -> &SharedSystem {
         &self.inner.settings.system
     }
 
-    #[doc(hidden)]
     pub fn launcher(&self) -> &dyn Launcher {
         &*self.inner.launcher
     }
 
-    #[doc(hidden)]
     pub fn traffic(&self) -> &dyn Traffic {
         &*self.inner.traffic
     }
 
     /// Runs an action that blocks, without delaying the clients.
-    #[doc(hidden)]
     pub fn spawn_blocking<T: Send + 'static>(
         &self,
         action: impl FnOnce(&Self) -> T + Send + 'static,
@@ -174,19 +160,16 @@ impl Deployment {
     }
 
     /// Returns how much longer a call to a node may take than on one machine, including a new connection.
-    #[doc(hidden)]
     pub fn travel_time(&self) -> Duration {
         self.launcher().round_trip() * ROUND_TRIPS_PER_CALL
     }
 
     /// Returns the failure of the run, if a host has been lost.
-    #[doc(hidden)]
     pub fn host_loss(&self) -> Option<Failure> {
         self.launcher().loss().borrow().clone()
     }
 
     /// Returns the addresses at which the user's programs reach the nodes, from the clients' host if there is one.
-    #[doc(hidden)]
     pub fn program_addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
         if self.clients_host().is_none() {
             return self.client_addresses();
@@ -196,7 +179,6 @@ impl Deployment {
     }
 
     /// Returns those of `nodes` that serve clients.
-    #[doc(hidden)]
     pub fn serving(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
         let others = KindProfile::without_clients(&self.tested_system().profile().nodes.kinds);
         nodes.retain(|node| !others.contains(node));
@@ -212,13 +194,11 @@ impl Deployment {
 
     /// Returns the host on which client programs and set-up commands run. `None` if they run in this machine's
     /// network.
-    #[doc(hidden)]
     pub fn clients_host(&self) -> Option<NamespaceHandle> {
         self.traffic().clients_host()
     }
 
     /// Returns the IP address on which each node listens, if the nodes have fixed addresses.
-    #[doc(hidden)]
     pub fn own_addresses(&self) -> BTreeMap<NodeId, IpAddr> {
         let address = |node| Some((node, self.traffic().fixed_addresses(node)?.own.peer.ip()));
         self.nodes().into_iter().filter_map(address).collect()
@@ -247,7 +227,6 @@ impl Deployment {
     }
 
     /// Returns whether the node has a process that has become ready. It may be paused.
-    #[doc(hidden)]
     pub fn is_ready(&self, node: NodeId) -> bool {
         self.inner.process_log.lock().addresses(node).is_some()
     }
@@ -266,7 +245,6 @@ impl Deployment {
     }
 
     /// Returns the [live](Self::live) nodes with their process IDs. Empty if the nodes run on other hosts.
-    #[doc(hidden)]
     pub fn local_processes(&self) -> Vec<(NodeId, i32)> {
         if !self.launcher().hosts().is_empty() {
             return Vec::new();

@@ -45,7 +45,6 @@ impl Deployment {
     }
 
     /// Says in which ways the stops so far have tested less than they seem to.
-    #[doc(hidden)]
     pub fn stop_warnings(&self) -> Vec<String> {
         let lifecycle = self.tested_system().lifecycle();
         let mut warnings =

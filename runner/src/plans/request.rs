@@ -70,7 +70,6 @@ pub struct Request {
     ///
     /// The hosts are separated by commas, or stand in a file with one on each line.
     #[arg(long, value_name = "HOSTS|FILE")]
-    #[doc(hidden)]
     pub hosts: Option<String>,
     /// Divide the keys among this many Raft groups; `harness help shards`
     #[arg(long, value_name = "N")]
@@ -91,7 +90,6 @@ pub struct Request {
     // This field comes first, so that the default of `time` does not count as present.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     #[arg(conflicts_with = "time", default_value_if("time", ArgPredicate::IsPresent, None))]
-    #[doc(hidden)]
     pub min_time: Option<Duration>,
     /// How long clients work; not with --min-time [default: 30s, and longer if too little was tested]
     #[arg(hide_default_value = true)]
@@ -147,7 +145,6 @@ pub struct Request {
     pub arguments: Vec<String>,
     /// Whether the run shares what it learns with others, as in a series or a night.
     #[arg(skip)]
-    #[doc(hidden)]
     pub has_memory: bool,
 }
 
@@ -161,7 +158,6 @@ impl Default for Request {
 
 impl Request {
     /// The word in `--faults` that makes clients keep the usual spelling of their operations.
-    #[doc(hidden)]
     pub const USUAL_SPELLING: &str = "-spelling";
 
     pub(super) fn keeps_spelling(&self) -> bool {
@@ -170,7 +166,6 @@ impl Request {
     }
 
     /// Returns how long the clients work at least.
-    #[doc(hidden)]
     pub fn least_time(&self) -> Duration {
         self.min_time().unwrap_or(self.time)
     }
@@ -182,14 +177,12 @@ impl Request {
     }
 
     /// Returns `all` or `swarm` if `--faults` begins with that word, so that the seed chooses the classes.
-    #[doc(hidden)]
     pub fn drawn_faults(&self) -> Option<&str> {
         let first = self.faults.as_deref()?.split(',').next()?;
         matches!(first, "all" | "swarm").then_some(first)
     }
 
     /// Returns the system with its program and arguments.
-    #[doc(hidden)]
     pub fn selection(&self) -> Selection {
         let name = self.system.clone();
         let program = self.bin.clone();

@@ -29,7 +29,6 @@ pub struct Subject {
     pub is_emulated: bool,
     /// Present if the timers of the plan are provisional. A run that cannot keep a leader with them stores how long
     /// its clients have worked, and ends.
-    #[doc(hidden)]
     pub needs_slower_timers: Option<Arc<OnceLock<Duration>>>,
 }
 

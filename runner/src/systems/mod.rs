@@ -1,12 +1,10 @@
 //! What is under test: the trait [`System`], the types that it uses, and the built-in systems.
 
 #[cfg(feature = "postgres")]
-#[doc(hidden)]
 pub use drivers::postgres;
 #[cfg(feature = "reference")]
 pub use drivers::reference;
 pub use drivers::{all, select};
-#[doc(hidden)]
 pub use drivers::{ballast, built_in, catalog, etcd, load, maelstrom, spelling};
 pub use systems::*;
 

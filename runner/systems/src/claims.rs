@@ -18,7 +18,6 @@ pub struct FaultProfile {
     /// The classes of faults that the system does not claim to survive, each with the reason. They are not injected.
     pub not_survived: Vec<(String, &'static str)>,
     /// The classes of faults that cannot be injected into these nodes, each with the reason.
-    #[doc(hidden)]
     pub impossible: Vec<(&'static str, &'static str)>,
     /// Whether the system expects a partition to lose the messages between its nodes. If not, a partition may also
     /// delay them until the heal, as TCP does.
@@ -28,35 +27,25 @@ pub struct FaultProfile {
     /// How soon the nodes serve requests again after a fault.
     pub recovery: Recovery,
     /// Whether drawn faults begin with a crash of all nodes.
-    #[doc(hidden)]
     pub opens_with_outage: bool,
     /// Whether the system survives damage to any byte of its files, also where it looks like a torn write. A node then
     /// counts as damaged for the rest of the run, because the harness cannot see when its peers have repaired it.
-    #[doc(hidden)]
     pub survives_damage_anywhere: bool,
     /// Whether an upgraded node may return to the version that it ran before.
-    #[doc(hidden)]
     pub survives_downgrade: bool,
     /// Whether the system's file says that its nodes call each other by gRPC without TLS.
-    #[doc(hidden)]
     pub has_grpc_peers: bool,
     /// Where their messages hold the fields of Raft, if the file claims that they speak it.
-    #[doc(hidden)]
     pub raft: Option<RaftLayout>,
     /// Whether the messages of such nodes may be repeated, and lost or reordered within a stream.
-    #[doc(hidden)]
     pub survives_replays: bool,
     /// How far the wall clock of a node may be from the true time, if the system claims a bound.
-    #[doc(hidden)]
     pub max_clock_skew: Option<Duration>,
     /// If a node writes to two logs at once, the prefix of the names of the second one's files.
-    #[doc(hidden)]
     pub second_log: Option<&'static str>,
     /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
-    #[doc(hidden)]
     pub is_set_up_durable: bool,
     /// Backs the system up and restores it, if it can.
-    #[doc(hidden)]
     pub try_backup: Option<TryBackup>,
 }
 
@@ -87,7 +76,6 @@ impl Default for FaultProfile {
 impl FaultProfile {
     /// Returns whether a `message` fault may repeat a client's request that a node forwards. The reference cluster
     /// forwards only for pinned clients, but the nodes of a file may forward any request.
-    #[doc(hidden)]
     pub fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
         if self.has_grpc_peers { self.survives_replays } else { is_pinned }
     }
@@ -100,7 +88,6 @@ impl FaultProfile {
     }
 
     /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
-    #[doc(hidden)]
     pub fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
         if fault.is_own() {
             return None;
@@ -120,13 +107,11 @@ impl FaultProfile {
     }
 
     /// Returns why faults that need this capability must be selected by name, or `None` if they need not be.
-    #[doc(hidden)]
     pub fn why_only_by_name(&self, capability: Capability) -> Option<&'static str> {
         self.only_by_name.iter().find(|(listed, _)| *listed == capability).map(|(_, why)| *why)
     }
 
     /// Returns why the system does not claim to survive this class of fault, or `None` if it does.
-    #[doc(hidden)]
     pub fn why_not_survived(&self, class: &str) -> Option<&'static str> {
         let listed = self.not_survived.iter().find(|(name, _)| name == class).map(|(_, why)| *why);
         // A cut file always looks like a torn write.
@@ -143,7 +128,6 @@ pub struct Recovery {
     least: Duration,
     elections: u32,
     /// Whether a late recovery is a violation.
-    #[doc(hidden)]
     pub is_claimed: bool,
 }
 
@@ -161,7 +145,6 @@ impl Recovery {
     }
 
     /// Returns the limit of a run in which `election` is the shortest election timeout.
-    #[doc(hidden)]
     pub fn limit(self, election: Duration) -> Duration {
         (election * self.elections).max(self.least)
     }

@@ -56,13 +56,11 @@ pub trait ClientNotes: Send + Sync {
     }
 
     /// Returns the schedule of repeated requests, or `None` while no request may be sent twice.
-    #[doc(hidden)]
     fn repeats(&self) -> Option<Arc<RepeatSchedule>> {
         None
     }
 
     /// Ends the run with an error of the harness, because a built-in client cannot send a request or read an answer.
-    #[doc(hidden)]
     fn give_up(&self, _cause: &str) {}
 
     /// Records that the client wrote `bytes` to its standard error.

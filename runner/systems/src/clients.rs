@@ -42,25 +42,18 @@ pub struct ClientProfile {
     /// Whether the system supports lease reads, in both its nodes and its clients.
     pub has_leases: bool,
     /// Whether a client is a program of its own, which can run inside the test's network.
-    #[doc(hidden)]
     pub is_program: bool,
     /// Whether a system file has chosen the client with `protocol`.
-    #[doc(hidden)]
     pub is_standard: bool,
     /// Whether the clients of a built-in system spell operations in several ways.
-    #[doc(hidden)]
     pub has_spellings: bool,
     /// Whether the system claims to execute a repeated request only once.
-    #[doc(hidden)]
     pub detects_repeats: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
-    #[doc(hidden)]
     pub described: Option<Vec<&'static str>>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
-    #[doc(hidden)]
     pub set_up: Option<SetUp>,
     /// How the client of a system file's `protocol` connects.
-    #[doc(hidden)]
     pub connector: Option<Connector>,
 }
 
@@ -87,13 +80,11 @@ impl Default for ClientProfile {
 
 impl ClientProfile {
     /// Returns whether the clients can perform a workload.
-    #[doc(hidden)]
     pub fn supports(&self, workload: &dyn Workload) -> bool {
         self.workloads.contains(&workload.name()) || self.is_store && workload.on_store().is_some()
     }
 
     /// Returns whether the clients can be given the operations of a model.
-    #[doc(hidden)]
     pub fn can_perform_model(&self) -> bool {
         self.is_program || self.described.is_some()
     }

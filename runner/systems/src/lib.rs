@@ -36,68 +36,47 @@ mod claims;
 mod client_notes;
 mod clients;
 mod companion;
-#[doc(hidden)]
 pub mod compose;
-#[doc(hidden)]
 pub mod connector;
-#[doc(hidden)]
 pub mod described;
 mod nodes;
-#[doc(hidden)]
 pub mod process;
 mod profile;
-#[doc(hidden)]
 pub mod released;
-#[doc(hidden)]
 pub mod retry_timer;
 #[cfg(any(test, feature = "samples"))]
-#[doc(hidden)]
 pub mod samples;
 mod selection;
 mod status;
 mod workplace;
 
 pub use administrator::{Administrator, AdministratorView, Change};
-#[doc(hidden)]
 pub use administrator::{HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader};
-#[doc(hidden)]
 pub use backups::{BackupTrial, RestoredState, TryBackup};
 pub use bugs::{BugCount, SeededBug};
-#[doc(hidden)]
 pub use catalog::Catalog;
 pub use claims::{FaultProfile, Recovery};
 pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
-#[doc(hidden)]
 pub use clients::PROGRAMS;
 pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
-#[doc(hidden)]
 pub use clients::{SetUp, SetUpError};
 pub use companion::Companion;
-#[doc(hidden)]
 pub use connector::Connector;
-#[doc(hidden)]
 pub use described::{Lifecycle, NodeFile, RepeatSchedule, RetriedCommand, is_file};
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
 };
-#[doc(hidden)]
 pub use nodes::{KindProfile, Layers, NodeVariant, OWN_PROGRAM, Ports};
-#[doc(hidden)]
 pub use process::{Background, CommandOutput, call};
-#[doc(hidden)]
 pub use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
 pub use profile::{Installation, Profile, Setting, Side};
 pub use records::Role;
-#[doc(hidden)]
 pub use records::plan::workload::RESTORE_WORKLOADS;
 pub use selection::Selection;
-#[doc(hidden)]
 pub use selection::SharedSystem;
-#[doc(hidden)]
 pub use status::NoProbe;
 pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
-#[doc(hidden)]
 pub use workplace::{Account, Workplace};
 
 use faults::netns::NamespaceHandle;
@@ -125,7 +104,6 @@ pub trait System: Any + Sync {
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient>;
 
     /// Like [`client`](Self::client), for a client that is a program and can run on a `host` of the test's network.
-    #[doc(hidden)]
     fn client_on(
         &self,
         _host: Option<&NamespaceHandle>,
@@ -137,7 +115,6 @@ pub trait System: Any + Sync {
 
     /// Like [`client_on`](Self::client_on), for the server on a crash state. The client shares no versions, tokens or
     /// files with other clients. `shared` is its copy of the run's shared folder.
-    #[doc(hidden)]
     fn isolated_client(
         &self,
         host: Option<&NamespaceHandle>,
@@ -176,7 +153,6 @@ pub trait System: Any + Sync {
     }
 
     /// Like [`check_prerequisites`](Self::check_prerequisites), for a machine that runs only one side of a test.
-    #[doc(hidden)]
     fn check_side(&self, side: Side) -> Result<Installation, Failure> {
         match side {
             Side::Nodes => self.check_prerequisites(),
@@ -209,13 +185,11 @@ pub trait System: Any + Sync {
 
 impl dyn System {
     /// Returns the system's name on the command line.
-    #[doc(hidden)]
     pub fn name(&self) -> &str {
         &self.profile().name
     }
 
     /// Returns the kinds of node in a cluster of `nodes` nodes, the main one first. There is at least one.
-    #[doc(hidden)]
     pub fn kinds(&self, nodes: u16) -> Vec<NodeKind> {
         match &self.profile().nodes.kinds[..] {
             [] => {
@@ -227,13 +201,11 @@ impl dyn System {
     }
 
     /// Returns the further steps in the life of the nodes, if a file describes them.
-    #[doc(hidden)]
     pub fn lifecycle(&self) -> Option<&Lifecycle> {
         self.profile().nodes.lifecycle.as_deref()
     }
 
     /// Returns the classes of faults that the system defines itself.
-    #[doc(hidden)]
     pub fn own_classes(&self) -> faults::OwnClasses {
         match self.lifecycle() {
             Some(lifecycle) => lifecycle.own_classes(),
@@ -243,7 +215,6 @@ impl dyn System {
 
     /// Makes the secrets of the system's containers known to the process. No part of a crash mark stays a secret,
     /// because masking it would hide a crash.
-    #[doc(hidden)]
     pub fn make_secrets_known(&self) {
         let nodes = &self.profile().nodes;
         let all = nodes.containers.iter().flat_map(|project| &project.secrets);
@@ -252,7 +223,6 @@ impl dyn System {
 
     /// Returns the secrets that other hosts may learn. A variable of this machine's environment is included only if the
     /// system's file names the variable, or if its value was `typed` on the command line.
-    #[doc(hidden)]
     pub fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
         let mut all = Secrets::known().all().to_vec();
@@ -265,7 +235,6 @@ impl dyn System {
     }
 
     /// Returns the version under test, or a text that says why there is none.
-    #[doc(hidden)]
     pub fn version(&self) -> String {
         let found = self.check_prerequisites().ok().and_then(|found| found.version);
         found.unwrap_or_else(|| self.profile().version_note.unwrap_or("unknown").to_owned())

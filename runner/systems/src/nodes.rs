@@ -35,51 +35,40 @@ pub struct NodeProfile {
     /// How the nodes reach each other.
     pub addressing: Addressing,
     /// Whether nodes with [`Addressing::Pairs`] listen on the address of their [host](NodeSpec::host) if they have one.
-    #[doc(hidden)]
     pub can_run_on_hosts: bool,
     /// The kinds of node, the main one first. Empty if all nodes are alike.
-    #[doc(hidden)]
     pub kinds: Vec<KindProfile>,
     /// The default of `--nodes`, if the system has its own.
     pub default_count: Option<u16>,
     /// The upper limit of `--nodes`.
-    #[doc(hidden)]
     pub max_count: u16,
     /// Whether the nodes of the main kind report a leader through their probe. If not, the harness does not wait for a
     /// leader, and faults that target the leader have no target.
     pub has_leaders: bool,
     /// Whether the probe may show the replicas of a fixed primary. Its answers are then recorded even without `has_leaders`.
-    #[doc(hidden)]
     pub may_have_replicas: bool,
     /// Whether the port for clients is unknown, and the one in `addressing` only stands in for it.
-    #[doc(hidden)]
     pub is_port_unknown: bool,
     /// Whether the probe is a program of its own, which runs beside its node.
-    #[doc(hidden)]
     pub is_probe_a_program: bool,
     /// Whether the nodes of the main kind have a built-in probe, even if those of other kinds have programs.
-    #[doc(hidden)]
     pub is_main_probe_built_in: bool,
     /// A note on the node names in the program's messages and logs, if they differ from those in the report.
     pub names: Option<&'static str>,
     /// The program that every node runs, if it is the same for all.
     pub program: Option<PathBuf>,
     /// Whether the command of a built-in system follows the program of a [`NodeVariant`].
-    #[doc(hidden)]
     pub has_variants: bool,
     /// How long a node may take to become ready, if it needs longer than most systems.
     pub ready_limit: Option<Duration>,
     /// The further steps in the life of nodes that a file describes.
-    #[doc(hidden)]
     pub lifecycle: Option<Arc<Lifecycle>>,
     /// The project whose containers are the nodes, if a compose file starts them.
-    #[doc(hidden)]
     pub containers: Option<Arc<Project>>,
     /// Whether the nodes are killed at the end of a run instead of being told to stop. No operations are in progress
     /// then.
     pub is_killed_at_the_end: bool,
     /// Whether a new member can start only once the cluster has added it, and must be told exactly the current members.
-    #[doc(hidden)]
     pub is_added_before_start: bool,
     /// A log line that contains one of these texts means that the node, or a part of it, has crashed.
     pub crash_marks: Vec<String>,
@@ -96,10 +85,8 @@ pub struct NodeProfile {
     /// leaves the interval to the system.
     pub snapshot_every: fn(u32) -> Option<u64>,
     /// Returns the log markers for protocol violations, or `None` if the nodes' messages are not checked.
-    #[doc(hidden)]
     pub protocol_marks: MarksOfToken,
     /// How to read the messages that the nodes record, if they do.
-    #[doc(hidden)]
     pub messages: Option<Format>,
 }
 
@@ -139,14 +126,12 @@ impl Default for NodeProfile {
 
 impl NodeProfile {
     /// Returns whether the probe of a node is a program that runs beside it.
-    #[doc(hidden)]
     pub fn is_probed_by_program(&self, node: NodeId) -> bool {
         let is_main = self.kinds.first().is_none_or(|main| main.kind.nodes.contains(&node));
         self.is_probe_a_program && !(is_main && self.is_main_probe_built_in)
     }
 
     /// Returns the ports of a node that has one address for all peers.
-    #[doc(hidden)]
     pub fn ports(&self, node: NodeId) -> Ports {
         match (
             self.kinds.iter().find(|profile| profile.kind.nodes.contains(&node)),
@@ -182,7 +167,6 @@ pub struct NodeSpec {
     /// The settings that all nodes of the run share.
     pub settings: NodeSettings,
     /// The node's host in the test's network. `None` if the node uses this machine's network.
-    #[doc(hidden)]
     pub host: Option<NamespaceHandle>,
 }
 
@@ -214,24 +198,20 @@ pub struct NodeSettings {
     /// cannot forge such lines.
     pub token: String,
     /// The shards and relays of the cluster.
-    #[doc(hidden)]
     pub layers: Layers,
     /// In the settings of a run, the variant of `--upgrade-to`. A node's own settings have it only while the node is
     /// upgraded.
     #[serde(skip)]
-    #[doc(hidden)]
     pub variant: Option<NodeVariant>,
 }
 
 impl NodeSpec {
     /// Returns the program of the node's variant, if it has one.
-    #[doc(hidden)]
     pub fn upgraded_program(&self) -> Option<&Path> {
         self.settings.variant.as_ref()?.program.as_deref()
     }
 
     /// Returns the program that the node runs: that of its variant, or else the `usual` one.
-    #[doc(hidden)]
     pub fn program_or(&self, usual: &Path) -> PathBuf {
         self.upgraded_program().unwrap_or(usual).to_owned()
     }

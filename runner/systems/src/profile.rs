@@ -23,7 +23,6 @@ pub struct Profile {
     /// A description in one sentence, for `harness list systems`.
     pub about: String,
     /// What `deployment.json` gives as the version, if the system has none of its own.
-    #[doc(hidden)]
     pub version_note: Option<&'static str>,
     /// How the nodes are started and observed.
     pub nodes: NodeProfile,
@@ -32,47 +31,34 @@ pub struct Profile {
     /// Which faults can be injected, and which of them the system claims to survive.
     pub faults: FaultProfile,
     /// How long the other nodes need to take over from a node that is cut off, if the system states it.
-    #[doc(hidden)]
     pub failover: Option<Duration>,
     /// Whether no node ever takes over from another, because there is no leader or always the same one.
-    #[doc(hidden)]
     pub is_leaderless: bool,
     /// Whether the nodes talk to each other by UDP.
-    #[doc(hidden)]
     pub uses_udp: bool,
     /// The TCP ports outside the test's network that nodes and clients may reach.
-    #[doc(hidden)]
     pub reach: Vec<SocketAddrV4>,
     /// The user's own programs that the system's file names.
-    #[doc(hidden)]
     pub programs: OwnPrograms,
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
     /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
-    #[doc(hidden)]
     pub maintenance: Vec<&'static faults::OwnClass>,
     /// The flags for which `--faults all` and `--faults swarm` choose small values.
-    #[doc(hidden)]
     pub thresholds: Option<Thresholds>,
     /// Starts the companion service of the nodes for one run, within a Tokio runtime. The argument seeds the random
     /// choices of the service.
-    #[doc(hidden)]
     pub companion: Option<fn(u64) -> io::Result<Companion>>,
     /// The seeded bugs that the system can be started with.
-    #[doc(hidden)]
     pub bugs: Vec<SeededBug>,
     /// Reads how often the code of each seeded bug ran, and how often it changed the behaviour of a node. A missing or
     /// unreadable file counts as empty, because no verdict depends on these numbers.
-    #[doc(hidden)]
     pub read_bug_counters: ReadBugCounters,
     /// Set if the system's client can also serve the containers of a compose file.
-    #[doc(hidden)]
     pub recognizer: Option<Recognizer>,
     /// Set if the system takes `--shards` and `--relays`.
-    #[doc(hidden)]
     pub scaling: Option<Scaling>,
     /// Set if the nodes run with shards.
-    #[doc(hidden)]
     pub shards: Option<ShardCalls>,
 }
 
@@ -161,14 +147,12 @@ pub struct Installation {
 }
 
 impl Installation {
-    #[doc(hidden)]
     pub fn new(version: Option<String>, warning: Option<String>) -> Self {
         Self { version, warning }
     }
 }
 
 /// The programs that one machine needs, if the nodes run on other hosts than the harness.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Side {

@@ -130,7 +130,6 @@ pub trait Probe: Send {
     }
 
     /// Returns whether the node had voted in the term of the last answer to [`Probe::status`], if that may be judged.
-    #[doc(hidden)]
     fn has_voted(&self) -> Option<bool> {
         None
     }
@@ -144,7 +143,6 @@ pub trait Probe: Send {
     }
 
     /// Has a node of a built-in system do the maintenance of this class within `limit`, and returns what it did.
-    #[doc(hidden)]
     fn maintain<'a>(
         &'a mut self,
         class: &'a str,

@@ -170,7 +170,6 @@ pub trait KvClient: Send {
     fn stop_retrying(&mut self) {}
 
     /// Undoes [`Self::stop_retrying`] before a reusable client goes to another caller.
-    #[doc(hidden)]
     fn resume_retrying(&mut self) {}
 
     /// Returns the node that will execute `invocation`, if a pinned client sends it to another node than its own. For

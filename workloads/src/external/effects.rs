@@ -12,7 +12,6 @@ use std::collections::{BTreeSet, HashMap};
 const SAMPLE_STATES: usize = 16;
 
 /// What a model says about the operations of a run. Operations are named by the indexes of their invocations.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ModelEffects {

@@ -13,7 +13,6 @@ impl ExternalModel {
     ///
     /// # Errors
     /// When the program cannot be started, or does not describe a model. The text continues the sentence "the model …".
-    #[doc(hidden)]
     pub fn load(
         path: &Path,
         bind: Option<Bind>,

@@ -117,7 +117,6 @@ impl ExternalModel {
     }
 
     /// Returns what the operations of a run did. Nothing is known about the keys without a legal order.
-    #[doc(hidden)]
     pub fn effects(&self, history: &History, options: &JudgeOptions<'_>) -> ModelEffects {
         let waiting = self.survey().waiting.clone();
         let reads = self.description.reads;

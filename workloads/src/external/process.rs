@@ -28,7 +28,6 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub(super) type Bind = fn(PathBuf) -> Command;
 
 /// How the output of a model is shown. Only the caller knows the user's secrets and terminal.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ModelOutput {
     /// Hides secrets.

@@ -45,10 +45,8 @@ pub enum Emphasis {
     /// Writes, and new keys. A write that is never overwritten also shows its loss at any later time.
     Growth,
     /// Removals, so that queues and sets run empty.
-    #[doc(hidden)]
     Drain,
     /// Operations on a single key.
-    #[doc(hidden)]
     OneKey,
 }
 
@@ -67,7 +65,6 @@ impl Emphasis {
 }
 
 /// The factors for a generator's own weights of operations.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct WeightFactors {
     pub read: u64,
@@ -107,16 +104,13 @@ pub trait Generator: Send {
     fn preserve_writes(&mut self) {}
 
     /// Reports that the run has read the keys that were changed so far, so that more writes can be preserved.
-    #[doc(hidden)]
     fn note_inquiry(&mut self) {}
 
     /// Stops changing `key`, because it has shown a wrong answer that must not be overwritten.
-    #[doc(hidden)]
     fn retire(&mut self, _key: &str) {}
 
     /// Returns a few reads of the latest keys, and one of earlier keys that `draw` chooses. Only a generator whose
     /// operations name no key needs this, because a run sees the other keys in its history.
-    #[doc(hidden)]
     fn sample_reads(&self, _draw: u64) -> Vec<Invocation> {
         Vec::new()
     }
@@ -128,7 +122,6 @@ pub trait Generator: Send {
 
     /// Multiplies the weights of operations until the next call. If no weight is left, clients read. A generator may
     /// ignore this.
-    #[doc(hidden)]
     fn scale_weights(&mut self, _factors: WeightFactors) {}
 
     /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these

@@ -17,7 +17,6 @@ pub struct Settings {
 
 impl Settings {
     /// As `retire_operations`, this bounds the keys: a generator then adds none. It is small enough for any reader of JSON.
-    #[doc(hidden)]
     pub const NEVER: u64 = u32::MAX as u64;
 
     pub(crate) fn has_bounded_keys(&self) -> bool {

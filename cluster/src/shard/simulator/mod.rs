@@ -64,7 +64,6 @@ pub fn episodes(
 
 /// The guarantees that the oracle checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Promise {
     /// Every answer agrees with one order of the transactions, which respects real time.
     StrictSerializability,
@@ -92,7 +91,6 @@ impl Promise {
 #[non_exhaustive]
 pub struct Violation {
     /// The promise.
-    #[doc(hidden)]
     pub kind: Promise,
     /// The name of the promise, such as "strict serializability".
     pub promise: &'static str,

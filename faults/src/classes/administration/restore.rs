@@ -36,7 +36,6 @@ struct RestoreOptions {
     pause_ms: Option<u64>,
 }
 
-#[doc(hidden)]
 impl Restore {
     /// Returns what became of each backup, with `None` for an outcome that cannot be read.
     #[must_use]

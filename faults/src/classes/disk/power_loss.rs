@@ -111,7 +111,6 @@ impl SeenAtPowerLoss {
     }
 }
 
-#[doc(hidden)]
 impl PowerLoss {
     /// Returns the options of a loss that follows slow syncs, and leaves nothing that is unsynced.
     #[must_use]
@@ -145,7 +144,6 @@ impl PowerLoss {
     }
 
     /// Returns whether a power loss had no effect only because all data was synced, as after the fix of a missing sync.
-    #[doc(hidden)]
     #[must_use]
     pub fn found_all_synced(receipt: &Receipt) -> bool {
         receipt.evidence["all_synced"] == true

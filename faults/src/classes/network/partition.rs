@@ -138,7 +138,6 @@ impl PeerScope {
     }
 }
 
-#[doc(hidden)]
 impl Partition {
     /// Returns whether the options limit the partition to some peers, even if they do so wrongly.
     #[must_use]

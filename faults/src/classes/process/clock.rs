@@ -148,7 +148,6 @@ fn draw_step(random: &mut Random) -> i64 {
     i64::try_from(low + random.below(high - low + 1)).unwrap_or(0)
 }
 
-#[doc(hidden)]
 impl Clock {
     /// Returns the nodes with timers that did not follow the drift. Empty for other faults.
     #[must_use]

@@ -93,7 +93,6 @@ struct KillsAndRestarts {
     restarted: Vec<ObservedProcess>,
 }
 
-#[doc(hidden)]
 impl Crash {
     /// Returns the options of a crash that kills its nodes at once.
     #[must_use]

@@ -57,7 +57,6 @@ struct SeenAtInjection {
     links: Value,
 }
 
-#[doc(hidden)]
 impl Pause {
     /// Returns when the nodes were let run again, which may be before the heal. `None` for other faults.
     #[must_use]

@@ -45,7 +45,6 @@ impl Upgrade {
     }
 
     /// Turns the options of an entry into those of a downgrade.
-    #[doc(hidden)]
     pub fn set_downgrade(how: &mut Value) {
         how["back"] = json!(true);
     }

@@ -71,19 +71,14 @@ pub struct Playback {
     /// Whether they must keep the number of keys in use.
     pub keeps_keys: bool,
     /// Whether they must keep the usual spelling of operations.
-    #[doc(hidden)]
     pub keeps_spelling: bool,
     /// Whether the clients hold leases, which some faults should outlast.
-    #[doc(hidden)]
     pub has_leases: bool,
     /// How soon the other nodes claim to serve after the loss of a minority.
-    #[doc(hidden)]
     pub failover_limit: Option<Duration>,
     /// How long an operation may take.
-    #[doc(hidden)]
     pub deadline: Duration,
     /// Whether the cluster can lose a node as soon as the work begins.
-    #[doc(hidden)]
     pub is_whole_at_start: bool,
 }
 
@@ -106,7 +101,6 @@ impl Playback {
     }
 
     /// Returns the usual share of the time for each source of rounds that a run of `nodes` nodes has.
-    #[doc(hidden)]
     #[must_use]
     pub fn shares(self, nodes: usize, settings: &Settings) -> BTreeMap<String, u32> {
         let all = sources::SOURCES

@@ -10,7 +10,6 @@ pub trait Clients: Send + Sync {
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
 
     /// Like [`Self::client`], but never returns a client that was released.
-    #[doc(hidden)]
     fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
         self.client(node, reader)
     }
@@ -26,13 +25,11 @@ pub trait Clients: Send + Sync {
     }
 
     /// Returns whether the clients are the user's, and so may not look for the leader.
-    #[doc(hidden)]
     fn may_miss_leader(&self) -> bool {
         false
     }
 
     /// Returns whether a `message` fault may repeat a client's request that a node forwards.
-    #[doc(hidden)]
     fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
         is_pinned
     }

@@ -15,11 +15,8 @@ mod clock;
 mod html;
 mod load;
 pub(crate) mod logs;
-#[doc(hidden)]
 pub mod markdown;
-#[doc(hidden)]
 pub mod markup;
-#[doc(hidden)]
 pub mod messages;
 pub mod page;
 
@@ -29,7 +26,6 @@ mod tests;
 pub(crate) use build::page as build;
 pub(crate) use clock::Clock;
 pub(crate) use html::html;
-#[doc(hidden)]
 pub use load::Inputs;
 pub(crate) use markdown::markdown;
 
@@ -63,7 +59,6 @@ pub fn page(folder: &RunFolder) -> page::Page {
 }
 
 /// Returns the page as HTML.
-#[doc(hidden)]
 pub fn render(folder: &RunFolder) -> String {
     let inputs = Inputs::load(folder);
     html(&inputs, &build(&inputs))

@@ -13,7 +13,6 @@ mod levels;
 pub mod listing;
 mod log;
 mod output;
-#[doc(hidden)]
 pub mod program;
 pub mod progress;
 mod released;
@@ -21,7 +20,6 @@ pub mod status;
 pub mod style;
 pub mod summary;
 pub(crate) mod timeline;
-#[doc(hidden)]
 pub mod view;
 mod wrap;
 
@@ -42,10 +40,8 @@ use std::time::Duration;
 use style::Style;
 use view::ClusterScreen;
 
-#[doc(hidden)]
 pub use log::show_log;
 pub use output::{annotate, protect_colours, to_stderr, to_stdout};
-#[doc(hidden)]
 pub use output::{print_value, stream_to_stdout};
 
 /// The minimum interval between redraws of the live line.
@@ -128,14 +124,12 @@ impl Terminal {
 
     /// Creates a terminal for all runs of a series. Without `--verbose`, it keeps no progress lines, repeats no line, and
     /// holds back warnings.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_series(quiet: bool) -> Self {
         Self { is_for_series: true, ..Self::new(quiet) }
     }
 
     /// Returns whether `--verbose` was given.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_verbose() -> bool {
         log::is_verbose()
@@ -196,7 +190,6 @@ impl Terminal {
     }
 
     /// Says which classes of faults a plan omits.
-    #[doc(hidden)]
     pub fn show_omissions(&self, plan: &PlanRecord) {
         for event in status::omissions(plan, self.verbose, self.is_for_series) {
             self.emit(Duration::ZERO, event);
@@ -204,7 +197,6 @@ impl Terminal {
     }
 
     /// Prints the warnings that were held back if they `are_wanted`, and otherwise drops them.
-    #[doc(hidden)]
     pub fn release_warnings(&self, are_wanted: bool) {
         for line in self.state.lock().release_warnings(are_wanted) {
             to_stderr(&(self.style.status(&line) + "\n"));
@@ -212,7 +204,6 @@ impl Terminal {
     }
 
     /// Renders the summary of a run for stdout, without the warnings that will stand directly above it.
-    #[doc(hidden)]
     #[must_use]
     pub fn summary(
         &self,
@@ -279,7 +270,6 @@ pub fn print(text: &str, exit: Exit) -> Exit {
 }
 
 /// Prints a status line on stderr, unless `quiet` is set.
-#[doc(hidden)]
 pub fn announce(quiet: bool, word: &str, text: &str) {
     if !quiet {
         let line = format!("{word:>12} {}", records::values::text::printable(text));
@@ -288,7 +278,6 @@ pub fn announce(quiet: bool, word: &str, text: &str) {
 }
 
 /// Says that runs in child processes, whose output is not shown, will share this machine's network.
-#[doc(hidden)]
 pub fn announce_shared_network(why: String) {
     Terminal::new(true).emit(Duration::ZERO, Event::SharedNetwork(why));
 }

@@ -7,7 +7,6 @@ use super::summary::{Context, joined, next};
 use crate::verdicts::{Verdict, VerdictDocument, explanation};
 
 /// Renders the conclusion of a failed series: the headline of the first failed run, and the next steps.
-#[doc(hidden)]
 pub fn series_conclusion(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let mut lines = vec![style.labelled("Failure", &explanation::headline(document))];
     lines.extend(next(document, context, style, log::is_verbose()));

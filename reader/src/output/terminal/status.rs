@@ -231,7 +231,6 @@ fn names(nodes: &[NodeId]) -> String {
 
 /// Returns the size of a history, such as `73,110 operations · 64 keys`. If the history has no
 /// keys, returns only the number of operations.
-#[doc(hidden)]
 pub fn history_size(operations: u64, keys: u64) -> String {
     let operations = count(operations, "operation");
     if keys == 0 { operations } else { format!("{operations} · {}", count(keys, "key")) }

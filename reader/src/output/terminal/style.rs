@@ -51,7 +51,6 @@ impl Style {
     }
 
     /// Returns a style that does not wrap lines in pipes and files, for output that is often searched with `grep`.
-    #[doc(hidden)]
     #[must_use]
     pub fn unbroken_in_pipes(&self) -> Self {
         Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
@@ -60,21 +59,18 @@ impl Style {
     /// Returns `prefix` followed by `text`, wrapped with a hanging indent of the prefix's width. Control
     /// characters are escaped, so a newline in a quoted name does not start a line of its own. The commands in a
     /// hint name this program.
-    #[doc(hidden)]
     pub fn hanging(&self, prefix: &str, text: &str) -> String {
         let text: &str = if prefix.contains("hint:") { &program::in_advice(text) } else { text };
         wrap::hanging(&escaped(&self.plain(prefix)), &escaped(&self.plain(text)), self.width())
     }
 
     /// Formats `text` with a status word as its label.
-    #[doc(hidden)]
     pub fn labelled(&self, word: &str, text: &str) -> String {
         self.hanging(&format!("{word:>12} "), text)
     }
 
     /// Formats a command with a status word as its label. A long command is wrapped with `\` continuations, so that it
     /// can be pasted.
-    #[doc(hidden)]
     pub fn command(&self, word: &str, command: &str) -> String {
         let label = format!("{word:>12} ");
         let width = self.width() - 2;
@@ -124,7 +120,6 @@ impl Style {
     }
 
     /// Returns a verdict as a status word, in its colour.
-    #[doc(hidden)]
     pub fn verdict(&self, verdict: Verdict) -> String {
         self.ruling(verdict, &format!("{:>12}", verdict.to_string().to_uppercase()))
     }
@@ -185,7 +180,6 @@ impl Style {
 }
 
 /// Escapes all control characters but the colours of a [`Style`], so that the text has a known width.
-#[doc(hidden)]
 pub fn escaped(text: &str) -> String {
     let mut shown = String::new();
     let mut controls = Controls::default();

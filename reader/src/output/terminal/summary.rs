@@ -23,7 +23,6 @@ use records::values::text::shell_path;
 use records::values::text::{label, printable};
 use std::time::Duration;
 
-#[doc(hidden)]
 pub use super::released::series_conclusion;
 pub use super::released::{recurrence, series_totals};
 
@@ -32,7 +31,6 @@ const MAX_UNDECIDED: usize = 3;
 /// How many lines a reader is assumed to see at once.
 const SCREEN_LINES: usize = 25;
 /// The indentation of every line that is not a status line.
-#[doc(hidden)]
 pub const INDENT: &str = "             ";
 
 /// What a summary shows in addition to the verdict document.
@@ -53,7 +51,6 @@ pub struct Context {
 }
 
 /// Returns what a run tested, for [`Context::workload`].
-#[doc(hidden)]
 pub fn subject(workload: &str, bug: Option<&str>) -> String {
     bug.map_or(workload.to_owned(), |bug| format!("{workload} · seeded bug {}", printable(bug)))
 }
@@ -102,7 +99,6 @@ fn render_without(
 }
 
 /// Returns everything above the verdict.
-#[doc(hidden)]
 pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let is_verbose = log::is_verbose();
     [checks(document, &[], style, is_verbose), counterexample::lines(document, is_verbose, style)]
@@ -236,7 +232,6 @@ fn has_news(check: &Check) -> bool {
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
-#[doc(hidden)]
 pub fn conclusion(
     document: &VerdictDocument,
     context: &Context,
@@ -261,14 +256,12 @@ pub fn conclusion(
 }
 
 /// Joins lines, collapsing consecutive blank lines.
-#[doc(hidden)]
 pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
     lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
     style.plain(&lines.join("\n")) + "\n"
 }
 
 /// Renders the counterexample and the report path of a failed run, for a series with `--verbose`.
-#[doc(hidden)]
 pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let mut lines = counterexample::lines(document, log::is_verbose(), style);
     lines.extend(context.report.iter().map(|path| style.labelled("Report", &style.path(path))));

@@ -7,7 +7,6 @@
 
 pub(crate) mod clients;
 mod corruption;
-#[doc(hidden)]
 pub mod coverage;
 mod crash_states;
 pub(crate) mod crashes;

@@ -83,7 +83,6 @@ impl Reason {
         }
     }
 
-    #[doc(hidden)]
     pub fn from_code(code: &str) -> Option<Self> {
         let broken = Rule::from_code(code).map(Self::Broken);
         broken.or_else(|| Self::deserialize(json!(code)).ok())

@@ -68,7 +68,6 @@ impl VerdictDocument {
     }
 
     /// Returns the final document with these checks, and without figures.
-    #[doc(hidden)]
     pub fn of(run: &str, checks: Vec<Check>) -> Self {
         Self { verdict: Self::worst(&checks), provisional: false, checks, ..Self::provisional(run) }
     }
@@ -157,24 +156,20 @@ impl Check {
     }
 
     /// Like [`Self::new`], for a check that the harness knows.
-    #[doc(hidden)]
     pub fn of(name: CheckName, verdict: Verdict, message: impl Into<String>) -> Self {
         Self::new(&name.code(), verdict, message)
     }
 
     /// Returns the name, if the harness knows it.
-    #[doc(hidden)]
     pub fn known_name(&self) -> Option<CheckName> {
         CheckName::from_code(&self.name)
     }
 
-    #[doc(hidden)]
     pub fn is(&self, name: CheckName) -> bool {
         self.known_name() == Some(name)
     }
 
     /// Replaces the reason.
-    #[doc(hidden)]
     pub fn set_reason(&mut self, reason: Option<Reason>) {
         if let Some(reason) = reason {
             self.set(REASON, reason.code());
@@ -184,12 +179,10 @@ impl Check {
     }
 
     /// Returns the code of the reason, which a later version may have written.
-    #[doc(hidden)]
     pub fn code(&self) -> Option<&str> {
         self.get_str(REASON)
     }
 
-    #[doc(hidden)]
     pub fn reason(&self) -> Option<Reason> {
         Reason::from_code(self.code()?)
     }
@@ -268,7 +261,6 @@ impl Check {
     }
 
     /// Returns when a violation without operations happened.
-    #[doc(hidden)]
     pub fn moment(&self, violation: usize) -> Option<Nanos> {
         self.get(MOMENTS)?.get(violation).copied()
     }

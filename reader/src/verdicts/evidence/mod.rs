@@ -6,7 +6,6 @@
 pub(super) mod damage;
 pub(crate) mod facts;
 pub(super) mod failed_calls;
-#[doc(hidden)]
 pub mod injection;
 mod leaders;
 

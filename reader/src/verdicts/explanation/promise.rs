@@ -7,7 +7,6 @@ use workloads::Workload;
 
 impl Check {
     /// Records the rule that was broken first, as a sentence. The check has several rules.
-    #[doc(hidden)]
     pub fn set_broken_rule(&mut self, sentence: &str) {
         self.set(fact::BROKEN_RULE, sentence.to_owned());
     }

@@ -118,7 +118,6 @@ impl DistinctFailure {
     }
 
     /// Returns the crash of a process that has printed these lines and exited, with its former ids.
-    #[doc(hidden)]
     pub fn of_output(log: &[String]) -> Self {
         Self::of_crash(log, None).with_former_id(log, None)
     }

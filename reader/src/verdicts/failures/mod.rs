@@ -236,7 +236,6 @@ impl DistinctFailure {
 impl Check {
     /// Records all occurrences of failures, and joins those with one signature. The released struct cannot get a field,
     /// so they are a fact. An empty list says that the check failed only as a consequence of another.
-    #[doc(hidden)]
     pub fn set_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
         let mut recorded: Vec<DistinctFailure> = Vec::new();
         for failure in occurrences {

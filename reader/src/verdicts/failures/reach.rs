@@ -118,13 +118,11 @@ impl Reach {
     }
 
     /// Returns whether the other nodes served without the leader. `None` if the run did not look for that.
-    #[doc(hidden)]
     pub fn failover(&self) -> Option<bool> {
         let is_untested = self.untested_kinds.contains(&FailureKind::Reason(Reason::NoFailover));
         (self.has_seen_failover || is_untested).then_some(self.has_seen_failover)
     }
 
-    #[doc(hidden)]
     pub fn is_silent_after_crash(&self) -> bool {
         self.is_silent_after_crash
     }

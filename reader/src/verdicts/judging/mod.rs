@@ -539,7 +539,6 @@ pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
 
 /// Returns the failures of a finished run. The verdict of an earlier release tells them apart only roughly, so such a run
 /// is judged again.
-#[doc(hidden)]
 pub fn read_failures(folder: &RunFolder) -> Vec<DistinctFailure> {
     let Some(stored) = read_verdict(folder) else { return Vec::new() };
     let is_current = stored.checks.iter().any(|check| check.has(FAILURES));

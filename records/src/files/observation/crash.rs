@@ -18,7 +18,6 @@ pub enum RecordedStatus {
 
 impl RecordedStatus {
     /// Returns the signal that has ended the process. A shell reports that of a crashed command by a code.
-    #[doc(hidden)]
     pub fn signal(&self) -> Option<i32> {
         match *self {
             Self::Signal(signal) => Some(signal),
@@ -71,7 +70,6 @@ pub enum CrashKind<'a> {
 
 impl Crash<'_> {
     /// Returns the signal that has ended the process.
-    #[doc(hidden)]
     pub fn signal(&self) -> Option<i32> {
         match self.kind {
             CrashKind::Exit(status) => status.signal(),

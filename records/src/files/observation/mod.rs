@@ -82,7 +82,6 @@ pub enum Role {
 
 impl Role {
     /// Returns the role of this name. Released types hold roles as text.
-    #[doc(hidden)]
     pub fn named(name: &str) -> Option<Self> {
         Self::deserialize(StrDeserializer::<Error>::new(name)).ok()
     }
@@ -100,7 +99,6 @@ impl fmt::Display for Role {
 }
 
 /// What shows that a node has never followed.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Absence {

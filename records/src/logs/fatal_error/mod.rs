@@ -43,7 +43,6 @@ const RUST_LIBRARY: [&str; 5] = ["std::", "core::", "alloc::", "hashbrown::", "_
 
 /// An error that a program did not handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Uncaught {
     /// A panic, a failed assertion or an abort.
     Panic,
@@ -56,20 +55,16 @@ pub enum Uncaught {
 pub struct FatalError {
     /// The message with the file and the line where the error occurred, if they were printed.
     pub message: String,
-    #[doc(hidden)]
     pub cause: Cause,
     /// Like `cause`, but without the functions that only raise the error. It is for readers, and no part of an id.
-    #[doc(hidden)]
     pub shown_cause: Cause,
     /// The indexes of the lines with the frames of those functions, if they follow the message.
-    #[doc(hidden)]
     pub raiser_lines: Range<usize>,
     pub(super) source: Source,
     /// The indexes of the first and the last line that a quotation needs.
     first: usize,
     last: usize,
     /// The indexes of all lines from which the error can be read again.
-    #[doc(hidden)]
     pub report: Range<usize>,
 }
 
@@ -320,7 +315,6 @@ pub(crate) fn is_panic_of_thread(line: &str) -> bool {
 }
 
 /// Returns whether a runtime prints this line only when it ends the process.
-#[doc(hidden)]
 pub fn is_abort(line: &str) -> bool {
     let starts = [
         "panic: ",
@@ -336,7 +330,6 @@ pub fn is_abort(line: &str) -> bool {
 
 /// Returns whether these lines, from `panic: ` on, are those of Go's runtime. A program that recovers often prints the
 /// same words, but no trace, or one that has its handler above the panic.
-#[doc(hidden)]
 pub fn ends_go_program(lines: &[String]) -> bool {
     let Some(heading) = lines.iter().position(|line| line.starts_with("goroutine ")) else {
         return false;
@@ -348,7 +341,6 @@ pub fn ends_go_program(lines: &[String]) -> bool {
 }
 
 /// Returns the uncaught error with which a process ended, given its output or an [`excerpt`].
-#[doc(hidden)]
 pub fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
     let FatalError { source, message, .. } = find(lines)?;
     match source {

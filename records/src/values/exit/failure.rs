@@ -44,19 +44,16 @@ impl Failure {
     }
 
     /// Prefixes the message with context, such as the name of the offending file.
-    #[doc(hidden)]
     pub fn within(self, context: &str) -> Self {
         Self { message: format!("{context}: {}", self.message), ..self }
     }
 
     /// Creates an error for a misspelled name, such as ``argument `--tim` ``.
-    #[doc(hidden)]
     pub fn unknown(name: &str) -> Self {
         Self::usage(format!("{UNKNOWN}{name}"))
     }
 
     /// Returns whether [`Self::unknown`] created this error. The struct is public, so it cannot get a field for that.
-    #[doc(hidden)]
     pub fn is_unknown_name(&self) -> bool {
         self.message.starts_with(UNKNOWN)
     }

@@ -6,7 +6,6 @@
 mod failure;
 
 pub use failure::Failure;
-#[doc(hidden)]
 pub use failure::nearest;
 
 use super::verdict::Verdict;

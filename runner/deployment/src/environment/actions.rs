@@ -165,7 +165,6 @@ impl Deployment {
     }
 
     /// Makes everything durable that the nodes have written to simulated disks.
-    #[doc(hidden)]
     pub fn write_back_disks(&self) -> Result<(), DeployError> {
         self.launcher().disks().map_or(Ok(()), NodeDisks::write_back).map_err(DeployError::Disk)?;
         self.inner.outside.lock().work_start = Some(self.inner.settings.clock.elapsed());
@@ -173,7 +172,6 @@ impl Deployment {
     }
 
     /// Like [`write_back_disks`](Self::write_back_disks), but leaves out what only the servers themselves have written.
-    #[doc(hidden)]
     pub fn write_back_set_up(&self) -> Result<(), DeployError> {
         let has_mounts = self.launcher().disks().is_some_and(NodeDisks::are_mounted);
         if !has_mounts || self.tested_system().profile().nodes.containers.is_some() {

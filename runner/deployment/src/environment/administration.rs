@@ -75,7 +75,6 @@ impl Deployment {
     }
 
     /// Returns where to ask `node` for its status. `None` while it is down, or [is leaving](Self::set_leaving).
-    #[doc(hidden)]
     #[must_use]
     pub fn status_address(&self, node: NodeId) -> Option<SocketAddr> {
         self.address(node).filter(|_| !self.inner.leaving.lock().contains(&node))

@@ -51,7 +51,6 @@ pub trait RunObserver: Send + Sync {
     fn leader(&self) -> Option<NodeId>;
 
     /// Returns all nodes that lead, in a system that has several leaders by design. Otherwise empty.
-    #[doc(hidden)]
     fn leaders(&self) -> Vec<NodeId> {
         Vec::new()
     }
@@ -99,7 +98,6 @@ pub trait RunObserver: Send + Sync {
     fn receipt(&self, receipt: &Receipt);
 
     /// Writes an observation to `cluster.jsonl`.
-    #[doc(hidden)]
     fn observe(&self, _what: Observed) {}
 }
 
@@ -149,25 +147,21 @@ impl<W: RunObserver> RealEnvironment<W> {
     }
 
     /// Allows no faults while `flag` is set.
-    #[doc(hidden)]
     pub fn with_quiet(self, flag: watch::Receiver<bool>) -> Self {
         Self { quiet: Some(flag), ..self }
     }
 
     /// Lets the nemesis play these faults between its rounds.
-    #[doc(hidden)]
     pub fn with_timed_faults(self, timed_faults: Vec<faults::Entry>) -> Self {
         Self { timed_faults, ..self }
     }
 
     /// Gives the sources of rounds these shares of the time.
-    #[doc(hidden)]
     pub fn with_shares(self, shares: BTreeMap<String, u32>) -> Self {
         Self { shares, ..self }
     }
 
     /// Lets the nemesis watch the moments of the nodes.
-    #[doc(hidden)]
     pub fn with_moments(self, moments: Option<Arc<Mutex<MomentLog>>>) -> Self {
         Self { moments, ..self }
     }

@@ -81,7 +81,6 @@ pub trait Launcher: Send + Sync {
     }
 
     /// Writes certificates and keys into a node's own folder.
-    #[doc(hidden)]
     fn write_certificates(
         &self,
         lifecycle: &Lifecycle,
@@ -233,7 +232,6 @@ pub trait Launcher: Send + Sync {
     }
 
     /// Returns the processes of a node, if they see the files of this machine.
-    #[doc(hidden)]
     fn processes(&self, _node: NodeId) -> Vec<i32> {
         Vec::new()
     }

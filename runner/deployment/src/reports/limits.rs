@@ -64,7 +64,6 @@ impl WatchedFile {
 
 impl Deployment {
     /// Returns the limitations that the simulated disk of a node has shown. A disk that does not answer makes the stop fail.
-    #[doc(hidden)]
     pub fn disk_notes(&self, node: NodeId) -> Vec<DiskNote> {
         let asked = self.inner.settings.clock.elapsed();
         let seen = self.watch_disk(node, WatchCommand::Limitations).unwrap_or_default();
@@ -80,7 +79,6 @@ impl Deployment {
     }
 
     /// Returns a note if a file was read that a power loss had spared. The note has the time of that loss.
-    #[doc(hidden)]
     pub fn outside_data(&self, node: NodeId) -> Option<LimitNote> {
         let outside = self.inner.outside.lock();
         let readable = || self.open_files(node, libc::S_IRUSR);
@@ -95,7 +93,6 @@ impl Deployment {
 
     /// Returns a note if a node has accepted a Unix connection from another node. The accepted socket belongs to the
     /// network namespace of the caller.
-    #[doc(hidden)]
     pub fn unix_connection(&self) -> Option<LimitNote> {
         let table = |node| {
             let pid = *self.launcher().processes(node).first()?;

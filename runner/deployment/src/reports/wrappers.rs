@@ -15,7 +15,6 @@ const SEARCHED_LINES: usize = 100;
 
 impl Deployment {
     /// Returns a warning for each node whose wrapper has replaced a failed server, or has hidden its status.
-    #[doc(hidden)]
     pub fn wrapper_warnings(&self) -> Vec<String> {
         if self.tested_system().lifecycle().is_none() {
             return Vec::new();

@@ -13,7 +13,6 @@ pub(super) const REASON: &str = "went into the background: its command ended wit
 
 impl Deployment {
     /// Returns the error of the run if the command of a node has gone into the background.
-    #[doc(hidden)]
     pub fn background_failure(&self) -> Option<Failure> {
         self.tested_system().lifecycle()?;
         let node = *self.inner.process_log.lock().in_background().first()?;

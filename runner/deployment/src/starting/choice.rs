@@ -36,7 +36,6 @@ impl Deployment {
     }
 
     /// Like [`start`](Self::start), also for containers and hosts, and reports what it is waiting for.
-    #[doc(hidden)]
     pub fn start_reporting(
         supervisor: Supervisor,
         settings: impl Into<StartSettings>,

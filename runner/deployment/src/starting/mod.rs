@@ -49,7 +49,6 @@ type Parts = (Box<dyn Launcher>, Arc<dyn Traffic>);
 impl Deployment {
     /// Starts all nodes with the launcher and the traffic that `create` returns, and waits until
     /// every node is ready.
-    #[doc(hidden)]
     pub fn launch(
         settings: StartSettings,
         clock: Clock,

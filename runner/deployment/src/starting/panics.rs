@@ -11,13 +11,11 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Deployment {
     /// Fails if a panic has ended the first start. The deployment exists even then, so that the panic is judged.
-    #[doc(hidden)]
     pub fn check_first_start(&self) -> Result<(), DeployError> {
         self.inner.services.lock().start_error.take().map_or(Ok(()), Err)
     }
 
     /// Fails if a running node has logged a panic. `searched` is when the wait began, or this last searched the logs.
-    #[doc(hidden)]
     pub fn check_panics(&self, searched: &mut Instant) -> Result<(), DeployError> {
         self.inner.check_panics(self.nodes(), searched)
     }

@@ -77,7 +77,6 @@ struct FaultEvent {
 
 impl Deployment {
     /// Returns how long a restart and the commands of a fault may take, if that can be longer than the nemesis expects.
-    #[doc(hidden)]
     pub fn restart_limit(&self) -> Duration {
         let Some(lifecycle) = self.tested_system().lifecycle() else { return Duration::ZERO };
         longest_wait_for_turn(lifecycle, &self.nodes()) + self.own_restart_limit()
@@ -92,7 +91,6 @@ impl Deployment {
     }
 
     /// Lets the limit of a restart leave out lost time, as all limits on recovery do.
-    #[doc(hidden)]
     pub fn time_restarts_by(&self, recorder: Arc<Recorder>) {
         self.inner.active_faults.lock().recorder = Some(recorder);
     }

@@ -144,7 +144,6 @@ impl Sandbox {
     }
 
     /// Fills the folder with a copy of a state that an earlier run has `kept`.
-    #[doc(hidden)]
     pub fn restore_state(&self, kept: &StateFolder) -> io::Result<()> {
         self.folder.nodes.remove()?;
         LaterChanges::default().copy(&kept.nodes.path(), &self.folder.nodes, SystemTime::now())
@@ -289,7 +288,6 @@ impl SandboxServer<'_> {
     }
 
     /// Returns the lines of a new panic or abort in the log. A wrapper may have started the server again.
-    #[doc(hidden)]
     pub fn panic(&self) -> Option<Vec<String>> {
         let log = self.sandbox.folder.log.path();
         let length = fs::metadata(&log).ok()?.len();
@@ -302,13 +300,11 @@ impl SandboxServer<'_> {
         panics.into_iter().next().map(|panic| panic.lines)
     }
 
-    #[doc(hidden)]
     pub fn restart_codes(&self) -> &[i32] {
         self.sandbox.live.inner.restart_codes(self.process.node)
     }
 
     /// Starts the ended server again on its files, unless that was done too often. Returns whether it did.
-    #[doc(hidden)]
     pub fn restart(&mut self, spec: &NodeSpec) -> io::Result<bool> {
         if self.restarts == EARLY_RESTART_LIMIT {
             return Ok(false);

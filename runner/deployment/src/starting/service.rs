@@ -50,7 +50,6 @@ impl Deployment {
     }
 
     /// Returns the nodes that have `restart_on`, with its exit codes.
-    #[doc(hidden)]
     pub fn restart_codes(&self) -> BTreeMap<NodeId, Vec<i32>> {
         let all =
             self.nodes().into_iter().map(|node| (node, self.inner.restart_codes(node).to_vec()));
@@ -58,7 +57,6 @@ impl Deployment {
     }
 
     /// Returns the error of the run if a node has ended for good. This is for the time before the work.
-    #[doc(hidden)]
     pub fn early_exit(&self) -> Option<DeployError> {
         let exit = self.exits().into_iter().rfind(|exit| {
             exit.cause != ExitCause::Permitted || self.inner.has_exited_too_often(exit.node)
@@ -75,14 +73,12 @@ impl Deployment {
     }
 
     /// Completes when every node that has exited on purpose has stayed up or was given up.
-    #[doc(hidden)]
     pub async fn await_services(&self) {
         self.await_each(|node| self.inner.is_unsteady(node)).await;
     }
 
     /// Like [`Self::await_services`], and also waits for the nodes that a fault has just restarted. Their first exit may
     /// be yet to come.
-    #[doc(hidden)]
     pub async fn await_restarted_services(&self) {
         let is_new = |node| {
             let uptime = self.inner.process_log.lock().uptime_after_restart(node);

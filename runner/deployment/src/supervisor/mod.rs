@@ -71,7 +71,6 @@ use systems::call::wait_or_kill;
 
 /// The `argv[0]` of helper processes if the executable is not the `harness` program, but a test that links this crate.
 /// Such a process executes its command before `main`; see `testing`.
-#[doc(hidden)]
 pub const EMBEDDED_NAME: &str = "harness-embedded";
 /// The `argv[0]` of helper processes otherwise.
 const PROGRAM_NAME: &str = "harness";
@@ -189,7 +188,6 @@ pub(crate) fn is_socket(fd: i32) -> bool {
 
 /// Which processes see the simulated disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Mounts {
     /// Only the descendants of the supervisor. The mounts end with them.
     Private,
@@ -252,7 +250,6 @@ impl Supervisor {
 
     /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`. It masks
     /// the known secrets in all logs.
-    #[doc(hidden)]
     pub fn start_own(is_embedded: bool, mounts: Option<Mounts>) -> Result<Self, SupervisorError> {
         let name = if is_embedded { EMBEDDED_NAME } else { PROGRAM_NAME };
         let supervisor = Self::start_process(Path::new(OWN_PROGRAM), name, mounts)?;
@@ -379,7 +376,6 @@ impl Supervisor {
     }
 
     /// Like [`remove_at_end`](Self::remove_at_end), for a folder with all that it holds.
-    #[doc(hidden)]
     pub fn remove_folder_at_end(&self, folder: PathBuf) -> Result<(), SupervisorError> {
         self.request(|id| Request::RemoveFolderAtEnd { id, folder }).map(drop)
     }

@@ -98,7 +98,6 @@ fn absolute_program(program: &Path) -> Result<PathBuf, Failure> {
 }
 
 impl Etcd {
-    #[doc(hidden)]
     pub const fn new(program: Option<PathBuf>, arguments: Vec<String>) -> Self {
         Self {
             program,

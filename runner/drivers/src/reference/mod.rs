@@ -26,13 +26,10 @@ mod backup;
 mod channel;
 pub mod client;
 mod containers;
-#[doc(hidden)]
 pub mod members;
-#[doc(hidden)]
 pub mod messages;
 pub mod probe;
 mod release;
-#[doc(hidden)]
 pub mod shards;
 pub mod simulate;
 

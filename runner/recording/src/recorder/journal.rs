@@ -29,17 +29,14 @@ impl Journal {
     }
 
     /// Also writes `waits.jsonl`, to `file`.
-    #[doc(hidden)]
     pub fn with_waits(self, file: File) -> io::Result<Self> {
         Ok(Self { waits: Some(JsonLines::start(file, &serde_json::json!({"waits": 1}))?), ..self })
     }
 
-    #[doc(hidden)]
     pub fn now(&self) -> Nanos {
         self.recorder.now()
     }
 
-    #[doc(hidden)]
     pub fn note_wait(&self, wait: WaitRecord) {
         self.waits.iter().for_each(|lines| lines.append(&wait));
         if let WaitRecord::Machine(loss) = wait {
@@ -48,7 +45,6 @@ impl Journal {
     }
 
     /// Takes every answer to a status request, and records it if the node has stayed behind for too long.
-    #[doc(hidden)]
     pub fn note_progress(&self, node: NodeId, progress: Option<Progress>) {
         let now = self.now();
         if let Some(behind) = self.recorder.recovery().note_status(now, node, progress) {
@@ -56,19 +52,16 @@ impl Journal {
         }
     }
 
-    #[doc(hidden)]
     pub fn secrets(&self) -> &Secrets {
         self.recorder.secrets()
     }
 
     /// Appends an observation made now.
-    #[doc(hidden)]
     pub fn record(&self, what: Observed) {
         self.record_at(self.recorder.now(), what);
     }
 
     /// Appends an observation made at `time`.
-    #[doc(hidden)]
     pub fn record_at(&self, time: Nanos, what: Observed) {
         let observation = Observation { time, what };
         self.lines.append(&observation);

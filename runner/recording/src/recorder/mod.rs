@@ -28,13 +28,11 @@ mod live_counts;
 mod revisions;
 mod service;
 
-#[doc(hidden)]
 pub use clock::RunClock;
 pub use journal::Journal;
 pub use live_counts::{Count, Counts, LiveCounts, Throughput};
 pub use records::JsonLines;
 pub use revisions::RevisionLog;
-#[doc(hidden)]
 pub use service::Service;
 
 use super::exchanges::ExchangeLog;
@@ -174,7 +172,6 @@ impl Recorder {
         Self::start_on(RunClock::since(origin.into()), file, header)
     }
 
-    #[doc(hidden)]
     pub fn start_on(clock: RunClock, file: File, header: &Header) -> Result<Self, RecordError> {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         let properties =
@@ -208,19 +205,16 @@ impl Recorder {
     }
 
     /// Returns the secrets that are masked in the history.
-    #[doc(hidden)]
     pub fn secrets(&self) -> &Secrets {
         &self.secrets
     }
 
     /// Chooses whether to keep what built-in clients send and receive.
-    #[doc(hidden)]
     pub fn keep_exchanges(self, is_wanted: bool) -> Self {
         Self { exchanges: is_wanted.then(ExchangeLog::default), ..self }
     }
 
     /// Waits for the answer to an operation, and keeps what its client sends and receives.
-    #[doc(hidden)]
     pub async fn follow<T>(&self, operation: &OpenOperation, answer: impl Future<Output = T>) -> T {
         match &self.exchanges {
             Some(log) => log.record(operation.invoked, answer).await,
@@ -229,7 +223,6 @@ impl Recorder {
     }
 
     /// Returns the lines that were sent and received for an operation, if they are kept.
-    #[doc(hidden)]
     pub fn exchanges(&self, invoked: Nanos) -> Option<String> {
         self.exchanges.as_ref()?.get(invoked)
     }
@@ -242,7 +235,6 @@ impl Recorder {
     }
 
     /// Passes each further event to `listener`, which must not use the recorder.
-    #[doc(hidden)]
     pub fn set_listener(&self, listener: Listener) {
         self.lock().listener = Some(listener);
     }
@@ -256,7 +248,6 @@ impl Recorder {
         self.clock.now().max(Nanos(last.unwrap_or(0)))
     }
 
-    #[doc(hidden)]
     pub fn clock(&self) -> &RunClock {
         &self.clock
     }
@@ -271,7 +262,6 @@ impl Recorder {
     }
 
     /// Notes that `process` belongs to the client of the work phase with this number.
-    #[doc(hidden)]
     pub fn assign_process(&self, process: Process, client: usize) {
         if let Process::Client(number) = process {
             self.lock().processes_of_clients.entry(client).or_default().push(number);
@@ -279,7 +269,6 @@ impl Recorder {
     }
 
     /// Returns the [assigned](Self::assign_process) processes of each client, in order.
-    #[doc(hidden)]
     #[must_use]
     pub fn processes_of_clients(&self) -> Vec<Vec<u64>> {
         self.lock().processes_of_clients.values().cloned().collect()
@@ -401,13 +390,11 @@ impl Recorder {
     }
 
     /// Returns the state machine that follows the recovery of the system.
-    #[doc(hidden)]
     pub fn recovery(&self) -> &LiveRecovery {
         &self.recovery
     }
 
     /// Returns whether a wait for the system that has lasted for `waited` has had its `limit`, not counting lost time.
-    #[doc(hidden)]
     pub fn has_expired(&self, waited: Duration, limit: Duration) -> bool {
         let Wait { from, to, .. } = Wait::until(self.now(), waited);
         self.recovery.has_expired(from, to, limit)
@@ -442,7 +429,6 @@ impl Recorder {
     }
 
     /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
-    #[doc(hidden)]
     pub fn period_without_message_faults(&self) -> Option<u64> {
         let state = self.lock();
         Some(state.message_faults_started).filter(|started| *started == state.message_faults_ended)
@@ -478,7 +464,6 @@ impl Recorder {
     }
 
     /// Returns the keys whose last reads or writes all failed, over at least `span`. The worst come first.
-    #[doc(hidden)]
     pub fn failing_keys(&self, span: Duration) -> Vec<String> {
         self.lock().failing_keys.suspects(span)
     }
@@ -496,7 +481,6 @@ impl Recorder {
     }
 
     /// Returns when each node last served clients.
-    #[doc(hidden)]
     pub fn service(&self) -> Service {
         self.lock().service.clone()
     }

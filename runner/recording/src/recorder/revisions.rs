@@ -49,7 +49,6 @@ impl RevisionLog {
     }
 
     /// Returns the answers since the last call, and some before them.
-    #[doc(hidden)]
     pub fn take_recent(&self) -> Vec<Revision> {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let all = Vec::from(std::mem::take(&mut *recent));

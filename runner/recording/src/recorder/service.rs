@@ -73,7 +73,6 @@ impl Service {
     }
 
     /// Returns which nodes have acknowledged the writes.
-    #[doc(hidden)]
     pub fn writers(&self) -> Writers {
         self.writers
     }

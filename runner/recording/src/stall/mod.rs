@@ -9,7 +9,6 @@
 
 mod waits;
 
-#[doc(hidden)]
 pub use waits::WaitMeter;
 
 use super::OwnedThread;
@@ -91,7 +90,6 @@ impl StallMonitor {
     }
 
     /// Like [`probe`](Self::probe), and calls `woken` after each delay has been recorded.
-    #[doc(hidden)]
     pub fn probe_with<F: Fn() + Send>(&self, woken: F) -> impl Future<Output = ()> + Send + use<F> {
         let shared = Arc::clone(&self.shared);
         async move {

@@ -7,7 +7,6 @@ use records::values::duration::text;
 
 impl Plan {
     /// Describes each setting that `request` leaves open, and that differs from its default. `None` if there is none.
-    #[doc(hidden)]
     pub fn chosen_settings(&self, request: &Request) -> Option<String> {
         let mut words = self.chosen_flags(request);
         if !words.is_empty() && !self.drawn_arguments.is_empty() {

@@ -32,7 +32,6 @@ pub(in crate::plans) fn draw(
 impl Plan {
     /// Returns a word that gives another value to the drawn setting `word`, or `None` for a threshold, which has the
     /// server's default without its word.
-    #[doc(hidden)]
     pub fn other_setting(&self, word: &str) -> Option<String> {
         let (name, drawn) = word.split_once('=')?;
         let choices = self.system().lifecycle()?.choices();
@@ -42,7 +41,6 @@ impl Plan {
     }
 
     /// Returns a word that keeps later runs from drawing `word`. `None` if its setting has no other value.
-    #[doc(hidden)]
     pub fn setting_instead_of(&self, word: &str) -> Option<String> {
         let of_threshold = || {
             let (name, drawn) = word.split_once('=')?;

@@ -61,7 +61,6 @@ impl Plan {
     }
 
     /// Returns the `.proto` files of a loaded system, including the imported ones.
-    #[doc(hidden)]
     pub fn proto_files(&self) -> Vec<PathBuf> {
         let lifecycle = self.known_profile().and_then(|profile| profile.nodes.lifecycle.as_ref());
         lifecycle.map(|lifecycle| lifecycle.proto_files.lock().clone()).unwrap_or_default()

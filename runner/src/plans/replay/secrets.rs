@@ -8,7 +8,6 @@ use records::{ResultsError, RunFolder, write_json_unmasked};
 
 impl Plan {
     /// Returns the known secrets in the words for the nodes. Each machine that gets the words must mask them.
-    #[doc(hidden)]
     pub fn typed_secrets(&self) -> Vec<Secret> {
         let mut words = self.record.arguments.clone();
         if let Some(upgrade) = &self.record.upgrade {
@@ -18,13 +17,11 @@ impl Plan {
     }
 
     /// Writes the plan to a run folder, without its secrets.
-    #[doc(hidden)]
     pub fn write_to(&self, folder: &RunFolder) -> Result<(), ResultsError> {
         write_json_unmasked(&folder.plan_json(), &self.without_secrets())
     }
 
     /// Returns the plan as it is written to the run folder.
-    #[doc(hidden)]
     pub fn without_secrets(&self) -> PlanRecord {
         let mut record = self.record.clone();
         // The drawn arguments come first. They are not hidden, because the user could not supply

@@ -35,7 +35,6 @@ impl Plan {
     }
 
     /// Returns whether some load of the run may ask the clients for other spellings.
-    #[doc(hidden)]
     pub fn may_vary_spelling(&self) -> bool {
         let entries = self.schedules().flat_map(|schedule| &schedule.entries);
         let mut loads = entries.filter_map(faults::Entry::load_change);

@@ -193,7 +193,6 @@ impl Plan {
     }
 
     /// Returns whether the harness has shortened the timers of the nodes, so that it may also take that back.
-    #[doc(hidden)]
     pub fn has_shortened_timers(&self, request: &Request) -> bool {
         let usual = self.system().profile().nodes.timing;
         request.election.is_none() && self.election < usual.election
@@ -203,7 +202,6 @@ impl Plan {
     ///
     /// # Errors
     /// When the machines no longer allow the run.
-    #[doc(hidden)]
     pub fn with_slower_timers(&self, request: &Request) -> Result<Self, Failure> {
         let election = Some(self.system().profile().nodes.timing.election);
         let request = Request { election, ..request.clone() };

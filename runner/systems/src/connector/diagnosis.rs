@@ -40,7 +40,6 @@ impl Connector {
 
     /// Returns whether the server asks for the client's certificate and then closes without an alert, just as it does
     /// for an untrusted one. A proxy whose server is still starting closes too, but tells the two apart.
-    #[doc(hidden)]
     pub async fn seems_untrusted(&self, address: SocketAddr) -> bool {
         let Some(settings) = &self.tls else { return false };
         let settings = settings();

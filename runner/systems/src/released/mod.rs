@@ -22,7 +22,6 @@ use std::time::Duration;
 
 /// Declares a released struct, and the conversions to and from its successor. The successor must have every field of the
 /// released struct. The block `new` lists the successor's additional fields, with their default values.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! predecessor {
     (

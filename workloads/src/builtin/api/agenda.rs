@@ -137,7 +137,6 @@ impl Agenda {
     }
 
     /// Returns whether further reads may yet show that a field changes by itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_changing_object(&self, now: Nanos) -> bool {
         self.settling_time().is_some()
@@ -145,14 +144,12 @@ impl Agenda {
     }
 
     /// Returns for how long an object must rest to have a baseline. `None` if all requests have shown at once.
-    #[doc(hidden)]
     #[must_use]
     pub fn settling_time(&self) -> Option<Duration> {
         self.tracker.rules.values().filter_map(|rules| rules.lateness()).max().map(settling_time)
     }
 
     /// Returns the read of a watched object that is due at `node`.
-    #[doc(hidden)]
     pub fn watching_read(&mut self, node: NodeId, now: Nanos) -> Option<DueRead> {
         let own = self.nodes.get_mut(&node)?;
         let (time, position) = *own.watched.first()?;
@@ -165,7 +162,6 @@ impl Agenda {
 
     /// Returns the requests for a few *controls*: new objects that get the requests of one that has left its baseline. If a
     /// control changes without a fault, the baseline was taken too early.
-    #[doc(hidden)]
     #[must_use]
     pub fn controls(&self) -> Vec<Vec<Invocation>> {
         let ObjectTracker { objects, disputed, offer, .. } = &self.tracker;

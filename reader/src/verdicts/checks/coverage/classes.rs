@@ -21,7 +21,6 @@ const UNAVAILABLE: FactKey<Vec<String>> = FactKey::new("unavailable");
 pub(in crate::verdicts) const CLASS_TESTS: FactKey<ClassTests> = FactKey::new("class_tests");
 
 /// Which of its classes a run has tested.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassTests {
     pub tested: Vec<String>,
@@ -61,7 +60,6 @@ impl VerdictDocument {
     }
 
     /// Says which classes the run has tested. Returns `None` if anything else is undecided.
-    #[doc(hidden)]
     pub fn class_tests(&self) -> Option<ClassTests> {
         let is_decided = |check: &Check| matches!(check.verdict, Verdict::Valid | Verdict::Invalid);
         let tests = self.checks.iter().find_map(|check| check.get(CLASS_TESTS))?;
@@ -69,7 +67,6 @@ impl VerdictDocument {
     }
 
     /// Says which classes the machine could not inject, and why.
-    #[doc(hidden)]
     pub fn unavailable_classes(&self) -> Vec<String> {
         self.checks.iter().find_map(|check| check.get(UNAVAILABLE)).unwrap_or_default()
     }

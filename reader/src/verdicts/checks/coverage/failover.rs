@@ -21,7 +21,6 @@ const LEADERS_OBSERVED: FactKey<bool> = FactKey::new("leaders_observed");
 
 impl VerdictDocument {
     /// Returns the number of leader changes, or `None` if it cannot be known.
-    #[doc(hidden)]
     pub fn leader_changes(&self) -> Option<u64> {
         let is_blind = |check: &Check| check.get(LEADERS_OBSERVED) == Some(false);
         (!self.checks.iter().any(is_blind)).then_some(self.coverage.leader_changes)

@@ -22,7 +22,6 @@ pub struct MomentCoverage {
 }
 
 impl VerdictDocument {
-    #[doc(hidden)]
     pub fn moments(&self) -> Option<MomentCoverage> {
         let coverage = self.checks.iter().find(|check| check.is(CheckName::Coverage))?;
         coverage.get(MOMENTS)

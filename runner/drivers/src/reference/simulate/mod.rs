@@ -40,7 +40,6 @@ pub struct Simulation {
 
 /// The layers that the simulated nodes run around the Raft core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Layers {
     /// The number of relays of each leader.
     pub relays: Option<u32>,
@@ -86,7 +85,6 @@ pub struct ShrunkEpisode {
     pub steps: Vec<String>,
 }
 
-#[doc(hidden)]
 impl Episode {
     /// Returns the promise that [`Self::broken`] describes.
     pub fn broken_promise(&self) -> Option<BrokenPromise> {
@@ -148,7 +146,6 @@ impl Simulation {
     ///
     /// # Errors
     /// A number is out of range, or the layers do not go with each other or with the bug.
-    #[doc(hidden)]
     pub fn complete(&self, Layers { relays, shards }: Layers) -> Result<Layers, Failure> {
         let needs_shards = self.bugs()?.layers().any(is_in_shards);
         let shards = shards.or(needs_shards.then_some(SHARDS_OF_BUGS));
@@ -178,7 +175,6 @@ impl Simulation {
     }
 
     /// Like [`Simulation::episodes`], with layers around the Raft core.
-    #[doc(hidden)]
     pub fn episodes_with(
         &self,
         Layers { relays, shards }: Layers,

@@ -396,7 +396,6 @@ impl Lifecycle {
     }
 
     /// Returns the user's own workload and check, for the current run.
-    #[doc(hidden)]
     pub fn programs(&self) -> OwnPrograms {
         let own = |command: &Command| OwnCommand {
             command: command.to_node_command(

@@ -183,7 +183,6 @@ impl Lifecycle {
     }
 
     /// Adds a hint to a failed start that names a variable which clients lack. The file cannot show what a program reads.
-    #[doc(hidden)]
     pub fn explain_unset(&self, mut failure: Failure) -> Failure {
         for (name, why) in self.unset_variables(Scope::Run) {
             let mut lines = failure.details.iter().chain([&failure.message]);

@@ -174,7 +174,6 @@ impl StreamedTransactions {
 
     /// Returns how many transactions ended with and without success before the first event of the nemesis, and after
     /// each of its events.
-    #[doc(hidden)]
     #[must_use]
     pub fn outcomes_by_period(&self) -> &[(u64, u64)] {
         &self.outcomes_by_period
