@@ -2,8 +2,8 @@
 //! benchmark does the same with eight threads that share one lock.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use harness::records::recorder::Recorder;
 use history::{Header, NodeId};
+use recording::recorder::Recorder;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 use workloads::{Completion, Invocation};

@@ -65,7 +65,7 @@ pub struct UnknownKey {
 }
 
 /// A proof that no order of the operations on one key is legal.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Violation {
     /// The key, or `None` if the history was not split by key.
     pub key: Option<String>,

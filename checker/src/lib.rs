@@ -196,7 +196,6 @@ mod options;
 mod problem;
 mod proof;
 pub mod registers;
-mod released;
 mod route;
 mod search;
 mod sequential;
@@ -218,5 +217,3 @@ pub use library::{OpenCall, Operation, Recorder, Report, StateMachine, check};
 pub use linearizable::{KeyCalls, Part, linearizable, linearizable_keys, linearizable_parts};
 pub use options::{Coordinates, Options};
 pub use sequential::SequentialSpec;
-
-pub use released::*;

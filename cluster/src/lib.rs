@@ -41,7 +41,6 @@ pub mod node;
 pub mod proto;
 pub mod raft;
 mod relay;
-mod released;
 pub mod shard;
 #[cfg(test)]
 #[path = "../tests/it/simulated_time.rs"]
@@ -49,6 +48,3 @@ mod simulated_time;
 pub mod simulator;
 pub mod snapshot;
 pub mod wal;
-
-#[allow(deprecated)]
-pub use released::bug_marks;

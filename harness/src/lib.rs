@@ -32,33 +32,20 @@
 //!     .assert_valid();
 //! ```
 //!
-//! `docs/test/cargo-test.md` has the whole example. A test needs only [`testing`]; the rest of this page is about the inside.
+//! `docs/test/cargo-test.md` has the whole example. A test needs only [`testing`], and [`systems`] if no file can describe
+//! how its nodes start. The rest of this page is about the private parts.
 //!
 //! # Parts
 //!
 //! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
 //! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
 //!
-//! Most parts are defined in the crates `records`, `runner` and `reader`; `docs/internals/architecture.md` says how they
-//! depend on each other.
+//! Most steps are in the internal crates `records`, `runner` and `reader`; `docs/internals/architecture.md` says how they
+//! depend on each other. Each part of this crate uses only those above it.
 //!
 //! | part | answers |
 //! |---|---|
-//! | [`values`] | what is a verdict, a failure, a seed |
-//! | [`records`] | what does a run write down, and where |
-//! | [`systems`] | what is under test: how its nodes start, how its clients talk, what it claims |
-//! | [`deployment`] | how are nodes launched, and how is their traffic carried |
-//! | [`plans`] | what will a run do |
-//! | [`verdicts`] | did the system keep its promises |
-//! | [`output`] | how is that shown |
-//! | [`engine`] | how does a plan become a verdict |
-//! | [`commands`] | what does each command of the program do |
-//! | [`testing`] | how does a Rust test start a run |
-//!
-//! The commands call these private parts. Each uses only the engine and the parts above it.
-//!
-//! | part | answers |
-//! |---|---|
+//! | `engine` | how does a plan become a verdict |
 //! | `exact` | how does a run take place in an emulated machine |
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
@@ -68,6 +55,7 @@
 //! | `runs` | how is one run, a series or a retest executed and shown |
 //! | `shrinking` | which few faults repeat a failure |
 //! | `server` | how are runs and nights shown in a browser |
+//! | `commands` | what does each command of the program do |
 
 #![cfg(target_os = "linux")]
 // Shared code has seams that only an optional system uses.
@@ -79,24 +67,19 @@
 
 mod args;
 mod batch;
-pub mod commands;
-pub mod engine;
+mod commands;
+mod engine;
 mod exact;
 mod nights;
-mod released;
 mod runs;
 mod scaffold;
 mod server;
 mod shrinking;
 #[cfg(feature = "reference")]
 mod store;
+pub mod systems;
 pub mod testing;
 
-#[doc(inline)]
-pub use ::{
-    reader::output,
-    records::values,
-    runner::{deployment, systems},
-};
-pub use released::parts::{plans, records, verdicts};
-pub use released::*;
+// Only the binary of this package calls it.
+#[doc(hidden)]
+pub use commands::main;

@@ -6,9 +6,9 @@ fn main() -> std::process::ExitCode {
     #[cfg(target_os = "linux")]
     reader::output::terminal::program::register("");
     #[cfg(target_os = "linux")]
-    return harness::commands::main_with_code().1.into();
+    return harness::main(reader::manual!()).into();
     #[cfg(not(target_os = "linux"))]
-    reader::commands::main().into()
+    reader::commands::main(reader::manual!()).into()
 }
 
 /// Makes glibc ignore `/etc/nsswitch.conf`. For any service but `files` and `dns`, a static program would load a library

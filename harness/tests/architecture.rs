@@ -128,7 +128,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
         PROGRAM,
         &["cluster::"],
         &["runner/drivers/src/reference", "harness/src/store/node"],
-        "the harness knows its cluster as bytes on a socket; go through harness::systems",
+        "the harness knows its cluster as bytes on a socket; go through runner::systems",
     );
 
     for folder in ["history", "checker", "workloads", "faults"] {
@@ -271,7 +271,7 @@ fn classes_of_faults_are_named_by_constants() {
     forbid(
         "faults/src reader/src/verdicts runner/src harness/src/engine harness/src/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
-        &["faults/src/class_name.rs", "faults/src/released", "runner/src/released"],
+        &["faults/src/class_name.rs", "faults/src/released"],
         "use `faults::class_name`",
     );
 }
@@ -328,7 +328,7 @@ fn no_catch_all_modules() {
 
 /// The parts of the crates of the program. Each may use only those before it, so they form no circle.
 const PARTS: [(&str, &[&str]); 3] = [
-    ("runner", &["systems", "plans", "released"]),
+    ("runner", &["systems", "plans"]),
     ("reader", &["verdicts", "output", "commands", "released"]),
     (
         "harness",
@@ -345,7 +345,6 @@ const PARTS: [(&str, &[&str]); 3] = [
             "server",
             "commands",
             "testing",
-            "released",
         ],
     ),
 ];
@@ -355,7 +354,8 @@ fn the_parts_of_the_program_depend_in_one_direction() {
     for (name, parts) in PARTS {
         let entries = fs::read_dir(root().join(name).join("src")).expect("the sources").flatten();
         for entry in entries.map(|entry| entry.file_name().to_string_lossy().into_owned()) {
-            let is_known = [parts, &["lib.rs", "main.rs"]].concat().contains(&entry.as_str());
+            let is_known =
+                [parts, &["lib.rs", "main.rs", "systems.rs"]].concat().contains(&entry.as_str());
             assert!(is_known, "{entry} must be in one of the parts of {name}");
         }
         for (index, part) in parts.iter().enumerate() {
@@ -365,9 +365,7 @@ fn the_parts_of_the_program_depend_in_one_direction() {
             // A grouped import would hide the name of a part.
             words.extend((*part != "released").then_some("crate::{"));
             let why = format!("`{part}` may only use the parts before it in {parts:?}");
-            // These files keep released items at their public paths.
-            let except = ["reader/src/verdicts/mod.rs", "harness/src/engine/mod.rs"];
-            forbid(&format!("{name}/src/{part}"), &words, &except, &why);
+            forbid(&format!("{name}/src/{part}"), &words, &[], &why);
         }
     }
 }
@@ -414,17 +412,15 @@ fn shared_code_names_no_system() {
     let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
     let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "lib.rs"]
         .map(|own| format!("runner/drivers/src/{own}"));
-    // Commands, the parts that serve a particular system, and the released paths may name systems.
+    // Commands and the parts that serve a particular system may name systems.
     let others = [
         "records/src/plan/built_in",
-        "runner/src/released",
         "reader/src/commands",
         "harness/src/args",
         "harness/src/commands",
         "harness/src/exact/image/needs.rs",
         "harness/src/scaffold",
         "harness/src/store",
-        "harness/src/released",
         "harness/src/lib.rs",
         "runner/src/systems/mod.rs",
     ];

@@ -3,7 +3,7 @@
 //! [`verdicts`] decides whether the system kept its promises, and [`output`] shows that. [`commands`] has the commands
 //! that need no more than these, and a program that consists of them.
 //!
-//! This crate is a part of the program. Other programs use its items through `harness`.
+//! This crate is an internal part of the program.
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]

@@ -17,9 +17,9 @@
 //! | `recovery` | has the system recovered? Both crates apply this rule. |
 //! | `writers` | which node leads, judging by the writes? Both crates apply this rule too. |
 //! | `values` | which small values do all parts use? |
-//! | `released` | how do earlier releases and other programs see an observation? |
+//! | `migrate` | how do the files of earlier releases become today's, when they are loaded? |
 //!
-//! This crate is a part of the program. Other programs use its items through `harness`.
+//! This crate is an internal part of the program.
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
@@ -29,6 +29,7 @@ mod files;
 mod folder;
 pub mod live;
 pub mod logs;
+pub mod migrate;
 pub mod plan;
 pub mod recovery;
 pub mod released;

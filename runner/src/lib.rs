@@ -9,20 +9,12 @@
 //! | [`plans`] | what will a run do | all of them |
 //!
 //! The first four are crates in the folders of these names, so that an edit rebuilds only one of them for its tests.
-//! All are parts of the program. Other programs use their items through `harness`.
+//! All are internal parts of the program.
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod plans;
-pub mod released;
 pub mod systems;
 
-/// Turns a plan into running nodes, and into the environment that faults act on.
-pub mod deployment {
-    pub use ::deployment::*;
-}
-
-pub mod recording {
-    pub use ::recording::*;
-}
+pub use {deployment, recording};

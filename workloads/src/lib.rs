@@ -40,7 +40,6 @@ mod options;
 mod per_key;
 mod promise;
 mod properties;
-mod released;
 mod rule;
 mod workload;
 
@@ -53,7 +52,7 @@ pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
 pub use analysis::notation::{Notation, client_notation, misspelled_mismatches, notation};
 pub use analysis::observations::{
-    UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed_with,
+    UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed,
 };
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
@@ -89,7 +88,6 @@ pub use isolation::{
 pub use linearizable::Linearizable;
 pub use options::JudgeOptions;
 pub use properties::{AnswerSource, Culprit, Object, PlantedViolation, Properties};
-pub use released::*;
 pub use rule::Rule;
 pub use workload::{Workload, perform, under_model};
 

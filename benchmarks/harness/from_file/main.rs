@@ -29,7 +29,7 @@ const ROWS: [(&str, Crowd, f64); 2] = [
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     // Cargo does not build the program of another package, so this one also acts as `harness check`.
     if std::env::args().nth(1).as_deref() == Some("check") {
-        return Ok(harness::commands::main_with_code().1.into());
+        return Ok(harness::main(reader::commands::help::Manual(&[])).into());
     }
     measure()?;
     Ok(ExitCode::SUCCESS)

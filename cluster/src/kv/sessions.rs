@@ -36,9 +36,6 @@ pub const SESSION_BYTES_MAX: usize = 4 << 20;
 /// The maximum size of the values in the stored answers of all sessions, in bytes.
 pub const TOTAL_BYTES_MAX: usize = 64 << 20;
 
-#[allow(deprecated)]
-pub use crate::released::{SESSIONS, WINDOW};
-
 /// The sessions of all clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sessions {

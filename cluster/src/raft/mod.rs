@@ -156,6 +156,3 @@ pub use limits::{Lease, Limits};
 pub use message::{Body, Entry, Hint, Index, Message, NodeId, Payload, Position, Term};
 pub use node::Raft;
 pub use quorum::{Change, Configuration};
-
-#[allow(deprecated)]
-pub use crate::released::Now;

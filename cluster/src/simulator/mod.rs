@@ -78,9 +78,6 @@ pub use requests::Call;
 pub use shrink::{shrink, shrink_with};
 pub use story::{Step, explain};
 
-#[allow(deprecated)]
-pub use crate::released::{Victim, Want, Way};
-
 use crate::bug::{Bugs, LayerBug};
 use crate::raft::NodeId;
 

@@ -30,9 +30,6 @@ use crate::wal::Disk;
 pub(crate) use file::Offer;
 pub use writer::RateLimiter;
 
-#[allow(deprecated)]
-pub use crate::released::{Files, Pace};
-
 /// The name of this node's own snapshot while it is being written.
 const TEMPORARY_NAME: &str = "snapshot.tmp";
 

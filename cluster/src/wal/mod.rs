@@ -60,9 +60,6 @@ pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
 pub(crate) use timing::{SyncTimer, duration_histogram};
 
-#[allow(deprecated)]
-pub use crate::released::{Contents, Failure, Figures, HEADER, RECORD, Report};
-
 /// Why the log cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {

@@ -32,9 +32,6 @@ pub enum DiskOperation {
     Sync,
 }
 
-#[allow(deprecated)]
-pub use crate::released::Work;
-
 /// The reaction to a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reaction {

@@ -1,8 +1,7 @@
 //! One network namespace for each node, so that all nodes can use the same ports and cannot reach each other unseen.
 //!
 //! The [packet network](crate::packets) connects such namespaces with devices. [`Namespaces::start`] creates them
-//! without a device, for [`Proxies::start_within`](crate::Proxies::start_within): each loopback device then has the
-//! addresses of all nodes ([`address`]), and the proxy listens on those of the other nodes.
+//! without a device: each loopback device then has the addresses of all nodes ([`address`]).
 //!
 //! **Implementation.** A socket belongs to the namespace in which it was created, whichever process owns it. A small
 //! process, the *holder*, creates the namespaces. Later it creates each socket that the proxy needs in the right

@@ -3,9 +3,7 @@
 //! - [`Ingress::loopback`]: one port for each pair of nodes, on loopback. Each node is given different addresses for
 //!   its peers, so the port identifies the caller and the target. The proxy connects to the address that the target
 //!   reported. [`Ingress::on_host`] does the same on a host of the packet network.
-//! - [`Ingress::within`]: one port for each pair of nodes and port number, in the caller's namespace. The address
-//!   identifies the target. The proxy connects to that same address from inside the target's namespace, with the caller's
-//!   address as the source.
+//! - [`Ingress::for_clients`]: only the ports for clients. The proxy connects from inside the target's namespace.
 //! - [`Ingress::shared`]: one port for each node and port number, on the loopback address at which the other nodes call
 //!   that node. The address identifies the target. The proxy connects to the same port on the target's own address. It
 //!   connects from this process's network, with the caller's address as the source.
@@ -70,35 +68,17 @@ impl Ingress {
         Ok(ingress)
     }
 
-    /// In each node's namespace, opens these ports on the addresses of all other nodes.
-    pub(super) fn within(namespaces: &Namespaces, numbers: &BTreeSet<u16>) -> io::Result<Self> {
-        let nodes: Vec<NodeId> = namespaces.nodes().collect();
-        let mut ingress = Self { nodes: nodes.clone(), ..Self::default() };
-        let network = |node| {
-            let namespace = namespaces.namespace(node).map(Arc::clone);
-            namespace
-                .map(SocketNetwork::Namespace)
-                .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
-        };
+    /// Opens a port for the clients of each node in `namespaces`.
+    pub(super) fn for_clients(namespaces: &Namespaces) -> io::Result<Self> {
+        let mut ingress = Self { nodes: namespaces.nodes().collect(), ..Self::default() };
+        // A loopback address cannot call a node outside the namespace.
+        let source = if namespaces.is_shared() { None } else { Some(Ipv4Addr::LOCALHOST) };
 
-        for &target in &nodes {
-            let route = |address_kind, source| {
-                Ok::<_, io::Error>(Route { address_kind, network: network(target)?, source })
-            };
-            // A loopback address cannot call a node outside the namespace.
-            let source = if namespaces.is_shared() { None } else { Some(Ipv4Addr::LOCALHOST) };
-            ingress.open_for_clients(target, route(TargetAddress::Clients, source)?)?;
-
-            for &dialler in nodes.iter().filter(|&&dialler| dialler != target) {
-                for &number in numbers {
-                    let called = SocketAddrV4::new(netns::address(target), number);
-                    let open = port::open(network(dialler)?, called)?;
-                    ingress.peers.entry(Link::new(dialler, target)).or_insert(called.into());
-                    let caller = Caller { target, dialler: Some(dialler) };
-                    let route = route(TargetAddress::Fixed(called), Some(netns::address(dialler)))?;
-                    ingress.push(open, caller, route);
-                }
-            }
+        for target in namespaces.nodes() {
+            let namespace = namespaces.namespace(target).ok_or(io::ErrorKind::NotFound)?;
+            let network = SocketNetwork::Namespace(Arc::clone(namespace));
+            let route = Route { address_kind: TargetAddress::Clients, network, source };
+            ingress.open_for_clients(target, route)?;
         }
         Ok(ingress)
     }
@@ -160,7 +140,7 @@ impl Ingress {
     }
 }
 
-pub(super) fn check_numbers(numbers: &BTreeSet<u16>) -> io::Result<()> {
+fn check_numbers(numbers: &BTreeSet<u16>) -> io::Result<()> {
     if numbers.is_empty() || numbers.contains(&0) {
         let why = "peers need a nonzero port to connect to each other";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));

@@ -4,10 +4,9 @@
 //! node for clients, so the port identifies the caller. The ports stay the same for the whole run. A node's upstream
 //! address changes at each restart ([`Proxies::set_upstream`]).
 //!
-//! Some systems allow only one address per node, which all peers share. Their nodes run in network namespaces
-//! ([`crate::netns`], [`Proxies::start_within`]). If namespaces are not available, they run on separate loopback addresses,
-//! and the proxy asks [`Callers`] who opened each connection ([`Proxies::start_shared`]). Everything below applies to all
-//! three cases.
+//! Some systems allow only one address per node, which all peers share. Their nodes run on the
+//! [packet network](crate::packets). If namespaces are not available, they run on separate loopback addresses, and the
+//! proxy asks [`Callers`] who opened each connection ([`Proxies::start_shared`]). Everything below applies to both cases.
 //!
 //! ```text
 //!     n1 ──dials──▶ proxy port (n1, n2) ──▶ n2       bytes of link n1 → n2, answers of link n2 → n1
@@ -125,24 +124,13 @@ impl Proxies {
         Self::open(Ingress::on_host(namespaces, host)?)
     }
 
-    /// Starts the proxy for nodes in `namespaces`. The nodes dial each other's [address](crate::netns::address) on these
-    /// ports. Each node must be started inside its namespace (through a [`crate::netns::NamespaceHandle`]).
-    ///
-    /// # Errors
-    /// As for [`Proxies::start`], or if no port is given, a port is 0, or the namespaces are gone.
-    pub fn start_within(namespaces: &Namespaces, ports: &[u16]) -> Result<Self, ProxyError> {
-        let ports = ports.iter().copied().collect();
-        ingress::check_numbers(&ports)?;
-        Self::open(Ingress::within(namespaces, &ports)?)
-    }
-
     /// Starts only the ports for clients, for nodes on a [packet network](crate::packets). Through them, clients in
     /// this process reach the nodes' namespaces.
     ///
     /// # Errors
     /// As for [`Proxies::start`], or if the namespaces are gone.
     pub fn start_for_clients(namespaces: &Namespaces) -> Result<Self, ProxyError> {
-        Self::open(Ingress::within(namespaces, &std::collections::BTreeSet::new())?)
+        Self::open(Ingress::for_clients(namespaces)?)
     }
 
     /// Starts the proxy for nodes that share this process's network. Each node has two addresses in `block`: peers dial

@@ -1,23 +1,21 @@
-//! Tests nodes in their own network namespaces. The proxy identifies callers although each node has one address for all
-//! peers, and nothing crosses a cut link. Each node is another instance of this test program, which enters its
-//! namespace and runs [`program`].
+//! Tests network namespaces, and the ports by which clients reach the nodes in them. Each node is another instance of
+//! this test program, which enters its namespace and runs [`program`].
 
-use crate::lab::{QUIET, calls_are, link, node, soon, until};
+use crate::lab::{node, soon};
 use faults::netns::{Namespaces, address, probe};
 use faults::proxy::{Proxies, Upstream};
-use faults::{AcceptPolicy, Heal, Link, LinkCounters, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::Signal;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 2380;
@@ -27,7 +25,7 @@ const NOBODY: u32 = 65534;
 const NODE: &str = "NETNS_TEST_NODE";
 /// The prefix that distinguishes a program's output from the test runner's.
 const MARK: &str = "@ ";
-/// How long a program waits for the answer to a connection.
+/// How long a test waits for a program.
 const PATIENCE: Duration = Duration::from_secs(60);
 const REQUEST: &[u8; 8] = b"who am I";
 
@@ -44,17 +42,15 @@ fn again(executable: &Path, test: &str) -> Command {
     command
 }
 
-/// A child process that reads and writes lines. It is killed on drop.
+/// A child process that writes lines. It is killed on drop.
 struct Program {
     child: Child,
-    orders: ChildStdin,
     says: Receiver<String>,
 }
 
 impl Program {
     fn start(mut command: Command) -> Self {
         let mut child = command.spawn().unwrap();
-        let orders = child.stdin.take().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (said, says) = channel();
         std::thread::spawn(move || {
@@ -64,21 +60,11 @@ impl Program {
                 }
             }
         });
-        Self { child, orders, says }
+        Self { child, says }
     }
 
     fn hear(&self) -> String {
         self.says.recv_timeout(2 * PATIENCE).unwrap()
-    }
-
-    fn ask(&mut self, order: &str) -> String {
-        writeln!(self.orders, "{order}").unwrap();
-        self.hear()
-    }
-
-    /// Opens `count` connections to a node at once, and waits for the answers. The connections stay open.
-    fn call(&mut self, target: u16, count: usize, wait: Duration) -> String {
-        self.ask(&format!("call {} {count} {}", place(node(target)), wait.as_millis()))
     }
 }
 
@@ -118,9 +104,9 @@ fn is_missing() -> bool {
 }
 
 struct NamespaceFixture {
-    programs: BTreeMap<u16, Program>,
+    _programs: Vec<Program>,
     proxies: Proxies,
-    namespaces: Namespaces,
+    _namespaces: Namespaces,
 }
 
 impl NamespaceFixture {
@@ -132,9 +118,9 @@ impl NamespaceFixture {
 
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let namespaces = Namespaces::start(&nodes).unwrap();
-        let proxies = Proxies::start_within(&namespaces, &[PORT]).unwrap();
+        let proxies = Proxies::start_for_clients(&namespaces).unwrap();
 
-        let mut programs = BTreeMap::new();
+        let mut programs = Vec::new();
         for &node in &nodes {
             let mut command = again(&std::env::current_exe().unwrap(), "program");
             command.env(NODE, node.0.to_string());
@@ -148,115 +134,12 @@ impl NamespaceFixture {
             unsafe { command.pre_exec(prepare) };
             let program = Program::start(command);
             assert_eq!(program.hear(), "listening");
-            programs.insert(node.0, program);
+            programs.push(program);
             proxies.set_upstream(node, Some(Upstream { peer: place(node), client: place(node) }));
         }
 
-        Some(Self { programs, proxies, namespaces })
+        Some(Self { _programs: programs, proxies, _namespaces: namespaces })
     }
-
-    fn call(&mut self, dialler: u16, target: u16, count: usize, wait: Duration) -> String {
-        self.programs.get_mut(&dialler).unwrap().call(target, count, wait)
-    }
-
-    fn counters(&self, from: u16, to: u16) -> LinkCounters {
-        self.proxies.counters(link(from, to)).unwrap()
-    }
-}
-
-/// Returns the expected reply when all connections were answered and the target saw `source` as their origin.
-fn answered(count: usize, source: Ipv4Addr) -> String {
-    format!("answered {count} as {source}")
-}
-
-fn own(number: u16) -> Ipv4Addr {
-    address(node(number))
-}
-
-#[tokio::test]
-async fn a_cut_between_namespaces_stops_every_byte() {
-    let Some(mut lab) = NamespaceFixture::new(3) else { return };
-    let pairs = [(1, 2), (2, 1), (1, 3), (3, 1), (2, 3), (3, 2)];
-    for (dialler, target) in pairs {
-        let heard = lab.call(dialler, target, 1, PATIENCE);
-        assert_eq!(heard, answered(1, own(dialler)), "{dialler} calls {target}");
-    }
-
-    // Each link carried exactly one request and one answer, so no bytes bypassed the proxy or used
-    // another link.
-    let settled = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
-    for (from, to) in pairs {
-        // A request has 8 bytes, and its answer has 12.
-        assert_eq!(settled[&link(from, to)].forwarded_bytes, 8 + 12, "{from} to {to}");
-    }
-
-    let cut = [link(1, 2), link(2, 1)];
-    let before = lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
-    let program = lab.programs.get_mut(&1).unwrap();
-    let heard = program.ask(&format!("again {} {}", place(node(2)), QUIET.as_millis()));
-    assert_eq!(heard, "silent 1", "the connection that there was");
-    assert_eq!(lab.call(1, 2, 2, QUIET), "silent 2");
-    assert_eq!(lab.call(2, 1, 2, QUIET), "silent 2");
-    for (dialler, target) in [(1, 3), (3, 2)] {
-        assert_eq!(lab.call(dialler, target, 1, PATIENCE), answered(1, own(dialler)));
-    }
-
-    until("the held bytes", || lab.counters(1, 2).held_bytes >= 8).await;
-    until("the held calls", || lab.counters(1, 2).hung >= 2 && lab.counters(2, 1).hung >= 2).await;
-    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
-    let passed = |link: Link| after.counters[&link].since(&before.counters[&link]);
-    for link in cut {
-        let passed = passed(link);
-        assert_eq!(passed.forwarded_bytes, 0, "{passed:?}");
-        assert_eq!(passed.hung, 2, "it was tried");
-    }
-    assert!(passed(link(1, 2)).read_bytes >= 8, "{:?}", passed(link(1, 2)));
-
-    assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
-    assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)));
-}
-
-#[tokio::test]
-async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
-    let Some(mut lab) = NamespaceFixture::new(2) else { return };
-    for (accept, heard) in [
-        (AcceptPolicy::Hang, "silent 1"),
-        (AcceptPolicy::Refuse, "refused 1"),
-        (AcceptPolicy::Reset, "reset 1"),
-    ] {
-        lab.proxies.apply(calls_are(accept)).await.unwrap();
-        let limit = if accept == AcceptPolicy::Hang { QUIET } else { PATIENCE };
-        assert_eq!(lab.call(1, 2, 1, limit), heard);
-        assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)), "not called so");
-        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
-    }
-
-    // Change the plan many times, which needs more sockets than the holder creates in one batch.
-    for round in 1..20 {
-        for accept in
-            [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset, AcceptPolicy::Serve]
-        {
-            if let Err(error) = lab.proxies.apply(calls_are(accept)).await {
-                panic!("{accept:?} in round {round}: {error}");
-            }
-        }
-    }
-
-    assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
-    // The proxy checks that the port is closed at the start and at the end of each of the twenty refusals.
-    assert_eq!(lab.counters(1, 2).closed, 40);
-}
-
-#[tokio::test]
-async fn of_500_connections_each_is_known_by_its_caller() {
-    let Some(mut lab) = NamespaceFixture::new(3) else { return };
-    for (dialler, count) in [(2, 200), (3, 300)] {
-        let heard = lab.call(dialler, 1, count, PATIENCE);
-        assert_eq!(heard, answered(count, own(dialler)));
-        let counters = lab.counters(dialler, 1);
-        assert_eq!((counters.opened, counters.forwarded_bytes), (count as u64, count as u64 * 8));
-    }
-    assert_eq!(lab.proxies.connections(), 500);
 }
 
 #[tokio::test]
@@ -282,15 +165,6 @@ async fn a_client_reaches_a_node_in_a_namespace_and_is_no_node() {
 }
 
 #[test]
-fn a_proxy_without_a_port_to_call_at_is_refused() {
-    let Some(lab) = NamespaceFixture::new(1) else { return };
-    for ports in [&[][..], &[PORT, 0]] {
-        let error = Proxies::start_within(&lab.namespaces, ports).unwrap_err().to_string();
-        assert!(error.contains("peers need a nonzero port"), "{error}");
-    }
-}
-
-#[test]
 fn somebody_who_is_not_root_has_namespaces_too() {
     let mut output = std::io::stderr();
     if !nix::unistd::geteuid().is_root() {
@@ -305,7 +179,7 @@ fn somebody_who_is_not_root_has_namespaces_too() {
     let copied = Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&executable).status();
     assert!(copied.unwrap().success());
 
-    let mut command = again(&executable, "a_cut_between_namespaces_stops_every_byte");
+    let mut command = again(&executable, "a_client_reaches_a_node_in_a_namespace_and_is_no_node");
     command.current_dir("/").uid(NOBODY).gid(NOBODY).stderr(Stdio::piped());
     let run = command.output().unwrap();
     let [said, why] = [run.stdout, run.stderr].map(|text| String::from_utf8(text).unwrap());
@@ -421,8 +295,7 @@ fn harness() {
     std::thread::sleep(6 * PATIENCE);
 }
 
-/// Not a test, but a node that a test starts. It replies to each caller with the caller's source address and data, and
-/// connects to other nodes on command.
+/// Not a test, but a node that a test starts. It replies to each caller with the caller's source address and data.
 #[test]
 #[ignore = "a program that other tests start"]
 fn program() {
@@ -431,39 +304,9 @@ fn program() {
     runtime.block_on(async {
         let own = place(NodeId(number.parse().unwrap()));
         let listener = TcpListener::bind(own).await.unwrap();
-        tokio::spawn(async move {
-            while let Ok((stream, source)) = listener.accept().await {
-                tokio::spawn(answer(stream, source.ip()));
-            }
-        });
         println!("{MARK}listening");
-
-        let mut orders = tokio::io::BufReader::new(tokio::io::stdin()).lines();
-        let mut kept: BTreeMap<String, Vec<TcpStream>> = BTreeMap::new();
-        while let Ok(Some(order)) = orders.next_line().await {
-            let words: Vec<&str> = order.split(' ').collect();
-            let target = words[1].to_owned();
-            let wait = words.last().unwrap().parse().unwrap();
-            let streams: Vec<Option<TcpStream>> = match words[0] {
-                "again" => kept.remove(&target).unwrap_or_default().into_iter().map(Some).collect(),
-                _ => (0..words[2].parse().unwrap()).map(|_| None).collect(),
-            };
-
-            let calls = streams.into_iter().map(|stream| {
-                tokio::spawn(call(stream, target.clone(), Duration::from_millis(wait)))
-            });
-            let mut heard: BTreeMap<String, usize> = BTreeMap::new();
-            for call in calls.collect::<Vec<_>>() {
-                let (what, stream) = call.await.unwrap();
-                *heard.entry(what).or_default() += 1;
-                kept.entry(target.clone()).or_default().extend(stream);
-            }
-
-            let says = heard.iter().map(|(what, count)| match what.split_once(' ') {
-                Some((what, more)) => format!("{what} {count} {more}"),
-                None => format!("{what} {count}"),
-            });
-            println!("{MARK}{}", says.collect::<Vec<_>>().join(", "));
+        while let Ok((stream, source)) = listener.accept().await {
+            tokio::spawn(answer(stream, source.ip()));
         }
     });
 }
@@ -476,34 +319,5 @@ async fn answer(mut stream: TcpStream, source: IpAddr) {
         if stream.write_all(&answer).await.is_err() {
             return;
         }
-    }
-}
-
-/// Returns the outcome of one connection as a single word. If the connection was answered, the word is followed by the
-/// source address that the target saw.
-async fn call(
-    stream: Option<TcpStream>,
-    target: String,
-    wait: Duration,
-) -> (String, Option<TcpStream>) {
-    let calling = async {
-        let mut stream = match stream {
-            Some(stream) => stream,
-            None => TcpStream::connect(&target).await?,
-        };
-        stream.write_all(REQUEST).await?;
-        let mut answer = [0; 4 + REQUEST.len()];
-        stream.read_exact(&mut answer).await?;
-        assert_eq!(&answer[4..], REQUEST);
-        let [a, b, c, d, ..] = answer;
-        Ok::<_, std::io::Error>((format!("answered as {}", Ipv4Addr::new(a, b, c, d)), stream))
-    };
-
-    match tokio::time::timeout(wait, calling).await {
-        Ok(Ok((what, stream))) => (what, Some(stream)),
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => ("refused".into(), None),
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionReset => ("reset".into(), None),
-        Ok(Err(error)) => (format!("failed {error}"), None),
-        Err(_) => ("silent".into(), None),
     }
 }

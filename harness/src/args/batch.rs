@@ -162,16 +162,9 @@ pub struct ShrinkArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
-}
-
-/// `harness shrink`, with the flag that the released [`ShrinkArgs`] cannot get.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ShrinkFailureArgs {
-    #[command(flatten)]
-    pub(crate) base: ShrinkArgs,
     /// The id of the failure to follow, or its beginning [default: the gravest]
     #[arg(long, value_name = "ID")]
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
 }
 
 /// `harness retest`.

@@ -1,6 +1,5 @@
 //! Tests that the links, commands and help topics in the repository's pages and sources exist.
 
-use reader::commands::help::help;
 use regex::Regex;
 use std::fs;
 use std::io::Write;
@@ -129,7 +128,8 @@ fn named_topics_and_pages_exist() {
     let name = Regex::new("harness help ([a-z][a-z/-]*)|[ `(](docs/[a-z/-]+[.]md)").unwrap();
     check_files("*", |_, text| {
         let check = |found: regex::Captures<'_>| match found.get(1) {
-            Some(topic) => help(super::command(), Some(topic.as_str()))
+            Some(topic) => reader::manual!()
+                .help(super::command(), Some(topic.as_str()))
                 .map(drop)
                 .map_err(|failure| failure.message),
             None => check_link("README.md", &found[2]),

@@ -15,10 +15,9 @@ mod manual;
 mod reference;
 mod text;
 
+pub(crate) use batch::RetestArgs;
 pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
-pub(crate) use batch::{RetestArgs, ShrinkFailureArgs};
 pub(crate) use groups::command;
-pub(crate) use reader::commands::cli::WithModel;
 pub use reader::commands::cli::{
     CheckArgs, FormatArg, HelpArgs, OutputArgs, ReportArgs, ReportKind,
 };
@@ -68,11 +67,11 @@ pub(crate) enum Command {
     /// Write a system file and a client, to adapt or for a real server
     Init(crate::scaffold::Args),
     /// Check recorded histories, or a run again
-    Check(WithModel<CheckArgs>),
+    Check(CheckArgs),
     /// List workloads, faults, systems, bugs or runs
     List(ListArgs),
     /// Reduce a failed run to a few faults that fail again and again
-    Shrink(ShrinkFailureArgs),
+    Shrink(ShrinkArgs),
     /// Repeat a failed run until it is clear whether it is fixed
     Retest(RetestArgs),
     /// Execute a plan of many runs, and group their failures on a page
@@ -83,9 +82,9 @@ pub(crate) enum Command {
     Hunt(HuntArgs),
     /// Simulate the Raft store with faults, reproducibly from a seed
     #[cfg(feature = "reference")]
-    Simulate(LayeredSimulateArgs),
+    Simulate(SimulateArgs),
     /// Write the page of a run or history, or export it
-    Report(WithModel<ReportArgs>),
+    Report(ReportArgs),
     /// Print a run's logs, merged with its faults, roles and operations
     Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
@@ -347,13 +346,6 @@ pub struct SimulateArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
-}
-
-/// `harness simulate`, with the flags that the released [`SimulateArgs`] cannot get.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct LayeredSimulateArgs {
-    #[command(flatten)]
-    pub(crate) base: SimulateArgs,
     /// Let each leader send its entries through this many followers; `harness help shards`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) relays: Option<u32>,

@@ -5,26 +5,25 @@
 //! processes of a run, so their code is beside the code that starts them.
 
 mod clean;
-pub mod generate;
-pub mod help;
-pub mod hunt;
-pub mod list;
-pub(crate) mod merge;
-pub(crate) mod nightly;
+mod generate;
+mod hunt;
+mod list;
+mod merge;
+mod nightly;
 mod retest;
-pub(crate) mod run;
-pub mod serve;
-pub mod shrink;
+mod run;
+mod serve;
+mod shrink;
 #[cfg(feature = "reference")]
-pub mod simulate;
+mod simulate;
 
 use crate::args::{self, Cli, Command};
 use crate::exact;
 use crate::scaffold;
 #[cfg(feature = "reference")]
-pub use crate::store::{client, node};
-pub use reader::commands::report;
-use reader::commands::{check, guarded, logs};
+use crate::store::{client, node};
+use reader::commands::help::Manual;
+use reader::commands::{check, guarded, logs, report};
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use runner::deployment::{disk_server, hosts, supervisor, traffic};
@@ -33,24 +32,18 @@ use runner::systems::maelstrom;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 
-/// Executes the command line of this process, and prints the failure if there is one.
+/// Executes the command line of this process, prints the failure if there is one, and returns the exit code.
 #[must_use]
-pub fn main() -> Exit {
-    main_with_code().0
-}
-
-/// Like [`main`], but also returns the exit code as a number. An undecided `retest` has a code that [`Exit`] lacks.
-#[must_use]
-pub fn main_with_code() -> (Exit, u8) {
+pub fn main(manual: Manual) -> u8 {
     if std::env::args_os().len() == 1 {
         terminal::to_stderr(&args::command().render_help().to_string());
-        return (Exit::Usage, Exit::Usage.code());
+        return Exit::Usage.code();
     }
     let mut is_retest = false;
     let outcome = guarded(AssertUnwindSafe(|| match args::parse(std::env::args_os())? {
         Ok(cli) => {
             is_retest = matches!(cli.command, Command::Retest(_));
-            execute(cli)
+            execute(cli, manual)
         }
         Err(help_or_version) => terminal::to_stdout(&help_or_version).map(|()| Exit::Valid),
     }));
@@ -61,33 +54,33 @@ pub fn main_with_code() -> (Exit, u8) {
         }
         failure.exit
     });
-    (exit, if is_retest && exit == Exit::Unknown { retest::SKIP_COMMIT } else { exit.code() })
+    if is_retest && exit == Exit::Unknown { retest::SKIP_COMMIT } else { exit.code() }
 }
 
-fn execute(cli: Cli) -> Result<Exit, Failure> {
+fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
     if cli.verbose {
         terminal::show_log();
     }
     tracing::debug!("harness {}", env!("CARGO_PKG_VERSION"));
 
-    let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
+    let load = |path: &Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
         Command::Run(args) => run::execute(&args),
         Command::Init(args) => scaffold::execute(&args),
-        Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
+        Command::Check(args) => check::execute(&args, load(&args.model)?),
         Command::List(args) => list::execute(&args),
-        Command::Shrink(args) => shrink::execute_for(&args.base, args.failure.as_deref()),
+        Command::Shrink(args) => shrink::execute(&args),
         Command::Retest(args) => retest::execute(&args),
         Command::Nightly(args) => nightly::execute(&args),
         Command::Merge(args) => merge::execute(&args),
         Command::Hunt(args) => hunt::execute(&args),
         #[cfg(feature = "reference")]
-        Command::Simulate(args) => simulate::execute_layered(&args),
-        Command::Report(args) => report::execute_with(&args.base, load(args.model)?),
+        Command::Simulate(args) => simulate::execute(&args),
+        Command::Report(args) => report::execute(&args, load(&args.model)?),
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),
-        Command::Help(args) => reader::commands::help::execute(args::command(), &args),
+        Command::Help(args) => manual.show(args::command(), &args),
         Command::Generate(args) => generate::execute(&args),
         #[cfg(feature = "reference")]
         Command::Playground => crate::store::playground::execute(),

@@ -7,18 +7,13 @@ use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 
-/// Shrinks the gravest failure of a run, and writes the schedule and its steps into the run's folder.
+/// Shrinks a failure of a run, and writes the schedule and its steps into the run's folder.
 ///
 /// # Errors
 /// When the run has no failure or cannot be repeated on this machine, or when its failure cannot be reproduced.
 pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
-    execute_for(args, None)
-}
-
-/// Like [`execute`], for the failure whose id begins with `failure`.
-pub(super) fn execute_for(args: &ShrinkArgs, failure: Option<&str>) -> Result<Exit, Failure> {
     latest::announce(&args.run, args.output.quiet)?;
     let folder =
         RunFolder::open(&judging::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;
-    shrinking::shrink(&folder, failure, args)
+    shrinking::shrink(&folder, args.failure.as_deref(), args)
 }

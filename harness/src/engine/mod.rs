@@ -49,7 +49,6 @@ mod waiting;
 pub mod worker;
 
 use crate::engine::observer::Nodes;
-pub use crate::released::parts::execute;
 use context::RunContext;
 use faults::PlayedSchedule;
 use monitors::{audits, sampler};
@@ -88,7 +87,6 @@ const EMBEDDED_SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 
 /// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Options {
     /// Whether the run ends at the first violation.
     pub fail_fast: bool,
@@ -184,7 +182,7 @@ enum EndReason {
 /// # Errors
 /// Fails if the harness or its environment fails, and records the verdict as `error`. If the
 /// history contains a violation, the violation is reported instead.
-pub(crate) fn execute_plan(
+pub(crate) fn execute(
     plan: &Plan,
     folder: &RunFolder,
     options: &Options,
@@ -194,7 +192,7 @@ pub(crate) fn execute_plan(
     execute_in(&Host::Harness, plan, folder, options, sink, signals)
 }
 
-/// Like [`execute_plan`], in the process of a user's test. The memory limit applies to the check alone.
+/// Like [`execute`], in the process of a user's test. The memory limit applies to the check alone.
 pub(crate) fn execute_embedded(
     plan: &Plan,
     folder: &RunFolder,
@@ -233,7 +231,7 @@ fn execute_in(
         .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
 
     let launch: Launch = Box::new(move |settings, now, on_wait| {
-        Deployment::start_reporting(supervisor, settings, now, on_wait)
+        Deployment::start(supervisor, settings, now, on_wait)
     });
     let signals = signals.clone();
     let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock };

@@ -174,7 +174,7 @@ fn execute_one(
         let screen = exact::Screen::new(screen, args.output.quiet);
         exact::execute(&args.exact, plan, &folder, &screen, signals)
     } else {
-        engine::execute_plan(plan, &folder, &options, sink, signals)
+        engine::execute(plan, &folder, &options, sink, signals)
     };
     screen.finish();
     match ended {

@@ -173,17 +173,11 @@ impl RustClient {
 
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
-        let request = format!("`{}`", op.fields());
-        let text = records::released::finding_text(&what, Some(&request));
-        let node = self.asked;
-        let stderr_lines = Vec::new();
-        self.notes.finding(Finding {
-            node,
-            what,
-            text: text.clone(),
-            stderr_lines,
-            is_late: false,
-        });
+        let request = Some(format!("`{}`", op.fields()));
+        let finding =
+            Finding { node: self.asked, what, request, stderr_lines: Vec::new(), is_late: false };
+        let text = finding.to_string();
+        self.notes.finding(finding);
         unknown(code, text)
     }
 

@@ -5,6 +5,7 @@
 //! `main` in every program that links this crate. It returns at once unless `argv[0]` marks a helper.
 
 use nix::sys::signal::{SigHandler, Signal, signal};
+use reader::commands::help::Manual;
 use runner::deployment::supervisor::EMBEDDED_NAME;
 
 // SAFETY: the C runtime calls each entry of this section as a C function before `main`, and a C function may ignore its
@@ -20,7 +21,7 @@ extern "C" fn execute_if_helper() {
     // The Rust runtime does this on the way to `main`, and the commands rely on it.
     // SAFETY: ignoring a signal installs no handler.
     let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
-    let exit = crate::commands::main();
+    let code = crate::commands::main(Manual(&[]));
     #[expect(clippy::exit, reason = "the `main` of the test must not run")]
-    std::process::exit(exit.code().into());
+    std::process::exit(code.into());
 }

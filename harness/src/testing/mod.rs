@@ -11,22 +11,22 @@ mod client;
 mod connection;
 mod helper;
 mod outcome;
+pub mod workloads;
 
 pub use client::{Answer, AsyncClient, Client, Error, Result};
 pub use outcome::Outcome;
 pub use reader::verdicts::Verdict;
 pub use records::values::seed::Seed;
+pub use runner::plans::Request;
 pub use serde_json::{Value, json};
 pub use workloads::{Invocation, Workload};
-// The traits `System` and `Workload` mention types of these crates, and a test depends on `harness` alone.
-pub use {checker, faults, history, serde_json, workloads};
 
 use crate::engine;
 use client::Serve;
 use connection::Connections;
 use records::RunFolder;
 use records::values::exit::Failure;
-use runner::plans::{Plan, Request, Subject};
+use runner::plans::{Plan, Subject};
 use runner::systems::described::ClientKind;
 use runner::systems::{self, SharedSystem, System};
 use std::net::SocketAddr;
@@ -152,7 +152,7 @@ impl Test {
     }
 
     /// Sets how long a client may take for one operation, before its outcome counts as unknown.
-    pub fn attempt(self, timeout: Duration) -> Self {
+    pub fn timeout(self, timeout: Duration) -> Self {
         self.configure(|request| request.attempt = Some(timeout))
     }
 
@@ -235,7 +235,7 @@ impl Test {
     fn check_own_workload(&self) -> Result<(), Failure> {
         let Some(name) = self.subject.own.of_test.map(Workload::name) else { return Ok(()) };
         // `harness check` and the report would take it for the built-in workload.
-        if workloads::by_name(name).is_some() {
+        if ::workloads::by_name(name).is_some() {
             let message = format!("`{name}` is the name of a built-in workload");
             return Err(Failure::usage(message).hint("give your workload another name"));
         }
@@ -250,7 +250,7 @@ impl Test {
     /// Finds the system and the workload without regard to the system's own client, which is not used.
     fn prepare_for_client(&mut self) -> Result<(), Failure> {
         let Self { request, subject, .. } = self;
-        let named = request.workload.as_deref().and_then(workloads::by_name);
+        let named = request.workload.as_deref().and_then(::workloads::by_name);
         subject.own.of_test = subject.own.of_test.or(named.filter(|workload| workload.runs()));
         if subject.system.is_some() {
             return Ok(());

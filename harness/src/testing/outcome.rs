@@ -9,6 +9,7 @@ use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use runner::plans::Plan;
+use serde_json::{Value, json};
 use std::path::Path;
 use std::{fmt, fs};
 
@@ -94,8 +95,8 @@ impl Outcome {
 
     /// Returns the checks, violations and counts, as in `verdict.json`.
     #[must_use]
-    pub fn document(&self) -> &VerdictDocument {
-        &self.document
+    pub fn document(&self) -> Value {
+        json!(self.document)
     }
 
     /// Returns the seed, or `None` if the run could not start.

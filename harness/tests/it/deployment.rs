@@ -1,18 +1,18 @@
 //! Tests deployments of the reference cluster with real processes, proxies and clients.
 
-#![allow(deprecated, reason = "these tests also hold the released interface")]
-
 use crate::folder::Folder;
 use crate::wait::{PATIENCE, comes_true};
 use faults::message::MessageRule;
-use faults::{Link, Messages, ProcessState};
-use harness::deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
-use harness::deployment::supervisor::{ExitStatus, Supervisor, evidence};
-use harness::records::ExitCause;
-use harness::system::{
-    self, ClientObservers, ClientSettings, NodeSettings, NodeStatus, Role, Route, Selection,
-};
+use faults::{Link, ProcessState};
 use history::{Nanos, NodeId};
+use records::ExitCause;
+use records::values::exit::{Exit, Failure};
+use runner::deployment::supervisor::{ExitStatus, Supervisor, evidence};
+use runner::deployment::traffic::Proxies;
+use runner::deployment::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
+use runner::systems::reference::Reference;
+use runner::systems::{ClientObservers, ClientSettings, NodeStatus, Role, Route, SharedSystem};
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,24 +35,16 @@ pub(crate) fn paths(folder: &Path, nodes: u16) -> BTreeMap<NodeId, NodePaths> {
         let log = file("log");
         let data = file("data");
         let marks = file("marks");
-        (node, NodePaths { log, data, marks, clock: file("clock") })
+        (node, NodePaths { log, data, marks })
     };
     (1..=nodes).map(NodeId).map(of).collect()
 }
 
-fn deploy(
-    nodes: BTreeMap<NodeId, NodePaths>,
-    slow: Option<NodeId>,
-) -> Result<Deployment, DeployError> {
-    start(Settings {
-        system: system::select(&Selection::named("reference")).unwrap(),
-        nodes,
-        node: NodeSettings { segment_bytes: 1 << 20, ..NodeSettings::default() },
-        slow_node: slow,
-        clock_shim: None,
-        relays: false,
-        shared_network: false,
-    })
+/// Returns the settings of reference nodes with small segments.
+pub(crate) fn settings(nodes: BTreeMap<NodeId, NodePaths>) -> Settings {
+    let mut settings = Settings::new(SharedSystem::Static(&Reference), nodes);
+    settings.node.segment_bytes = 1 << 20;
+    settings
 }
 
 /// Returns the path of the harness binary. If the user cannot read the usual binary,
@@ -62,16 +54,16 @@ fn executable() -> PathBuf {
     std::env::var_os("HARNESS_TEST_EXECUTABLE").map_or_else(usual, Into::into)
 }
 
-pub(crate) fn start(settings: Settings) -> Result<Deployment, DeployError> {
-    let supervisor = Supervisor::start(&executable())?;
+pub(crate) fn start(settings: Settings) -> Result<Deployment, Failure> {
+    let supervisor = Supervisor::start(&executable()).unwrap();
     let begin = Instant::now();
     let clock = move || Nanos(u64::try_from(begin.elapsed().as_nanos()).unwrap());
-    Deployment::start(supervisor, settings, Arc::new(clock))
+    Deployment::start(supervisor, settings, Arc::new(clock), &drop)
 }
 
 fn cluster(nodes: u16) -> Cluster {
     let folder = Folder::new();
-    let deployment = deploy(paths(folder.path(), nodes), None).unwrap();
+    let deployment = start(settings(paths(folder.path(), nodes))).unwrap();
     Cluster { deployment, _folder: folder }
 }
 
@@ -85,7 +77,7 @@ impl Cluster {
             first: 0,
             workload: "kv",
         };
-        self.deployment.system().client(&settings, &ClientObservers::discarding())
+        self.deployment.tested_system().client(&settings, &ClientObservers::discarding())
     }
 
     pub(crate) async fn status(&self, node: NodeId) -> Result<NodeStatus, String> {
@@ -217,7 +209,7 @@ async fn a_paused_leader_is_seen_stopped_and_gone_around() {
     assert_eq!(deployment.pause(leader).unwrap().state, ProcessState::Stopped);
     let states = evidence::thread_states(cluster.process(leader));
     assert!(states.iter().all(|state| *state == 'T'), "{states:?}");
-    assert!(!deployment.is_running(leader));
+    assert!(!deployment.live().contains(&leader));
     assert_eq!(eventually(&mut *client, write("k", 2)).await, KvAnswer::Done);
     assert_ne!(client.node(), Some(leader));
 
@@ -257,7 +249,9 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     for node in deployment.nodes() {
         deployment.kill(node).unwrap();
     }
-    let dialled = |node| deployment.hub().client_counters(node).unwrap().inward.dialled;
+    let traffic: &dyn Any = deployment.traffic();
+    let hub = &traffic.downcast_ref::<Proxies>().unwrap().hub;
+    let dialled = |node| hub.client_counters(node).unwrap().inward.dialled;
     let before: u64 = deployment.nodes().into_iter().map(dialled).sum();
 
     let fails = async |mut client: Box<dyn KvClient>,
@@ -314,16 +308,11 @@ fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
     std::fs::write(&file, "not a folder").unwrap();
     nodes.get_mut(&NodeId(3)).unwrap().data = file.join("data");
 
-    let Err(error) = deploy(nodes, None) else { panic!("a folder inside a file") };
-    let DeployError::NotReady { node, reason, log_lines, .. } = &error else { panic!("{error}") };
-    assert_eq!(*node, NodeId(3));
-    assert!(reason.starts_with("exited before it was ready"), "{reason}");
-    assert!(log_lines.iter().any(|line| line.contains("Not a directory")), "{log_lines:?}");
-
-    let failure = harness::values::exit::Failure::from(error);
-    assert_eq!(failure.exit, harness::values::exit::Exit::Error);
+    let Err(failure) = start(settings(nodes)) else { panic!("a folder inside a file") };
+    assert_eq!(failure.exit, Exit::Error);
     assert!(failure.message.starts_with("n3 exited before it was ready"), "{failure}");
-    assert!(!failure.details.is_empty() && !failure.hints.is_empty());
+    assert!(failure.details.iter().any(|line| line.contains("Not a directory")), "{failure:?}");
+    assert!(!failure.hints.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -332,7 +321,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
     let fast = cluster(1);
     let slow = tokio::task::spawn_blocking({
         let nodes = paths(folder.path(), 1);
-        move || deploy(nodes, Some(NodeId(1)))
+        move || start(Settings { slow_node: Some(NodeId(1)), ..settings(nodes) })
     });
     let slow = Cluster { deployment: slow.await.unwrap().unwrap(), _folder: folder };
 
@@ -355,18 +344,10 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_speak_through_relays_where_there_are_any() {
     let folder = Folder::new();
-    let deployment = start(Settings {
-        system: system::select(&Selection::named("reference")).unwrap(),
-        nodes: paths(folder.path(), 3),
-        node: NodeSettings { segment_bytes: 1 << 20, ..NodeSettings::default() },
-        slow_node: None,
-        clock_shim: None,
-        relays: true,
-        shared_network: false,
-    });
+    let deployment = start(Settings { relays: true, ..settings(paths(folder.path(), 3)) });
 
     let cluster = Cluster { deployment: deployment.unwrap(), _folder: folder };
-    let relays = cluster.deployment.relays().unwrap();
+    let relays = cluster.deployment.traffic().messages().unwrap();
     let leader = cluster.leader().await;
 
     let nodes = cluster.deployment.nodes();

@@ -189,7 +189,7 @@ fn timeouts_grow_with_the_distance_of_a_host() {
 
     valid(&place, &format!("{words} --hosts far"));
     let plan = place.latest("plan.json");
-    let time = |name: &str| harness::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
+    let time = |name: &str| records::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
     assert!(time("election") >= Duration::from_millis(600), "{plan}");
     assert!(time("attempt") >= Duration::from_millis(1_500), "{plan}");
     let growth = time("deadline") - Duration::from_secs(2);

@@ -3,8 +3,8 @@
 
 use crate::command::Place;
 use crate::skip::{say, skip_without};
-use harness::verdicts::judging::{self, CheckOptions};
-use harness::verdicts::{Verdict, VerdictDocument};
+use reader::verdicts::judging::{self, CheckOptions};
+use reader::verdicts::{Verdict, VerdictDocument};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

@@ -41,7 +41,6 @@ mod postgres;
 mod promises;
 mod raft_rules;
 mod recorded;
-mod released;
 mod report;
 mod runs;
 mod secrets;

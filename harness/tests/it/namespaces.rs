@@ -1,23 +1,21 @@
 //! Tests systems whose nodes each have one address for all callers, in separate network namespaces or in a shared
 //! network. The nodes are those of the reference cluster, configured to listen on such addresses.
 
-#![allow(deprecated, reason = "these tests also hold the released interface")]
-
-use crate::deployment::{Cluster, eventually, paths, read, start, write};
+use crate::deployment::{Cluster, eventually, paths, read, settings, start, write};
 use crate::folder::Folder;
 use crate::skip::{has_namespaces, has_root, say};
 use crate::wait::{PATIENCE, comes_true};
-use faults::{Capability, Heal, Link, NetworkPlan};
-use harness::deploy::Settings;
-use harness::deployment::supervisor::evidence;
-use harness::system::reference::Reference;
-use harness::system::{
-    Addressing, ClientFactory, ClientObservers, ClientSettings, FaultTolerance, MarkCount,
-    NodeCommand, NodeProgram, NodeSettings, NodeSpec, Probe, Route, System,
-};
+use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use runner::deployment::Settings;
+use runner::deployment::supervisor::evidence;
+use runner::systems::reference::Reference;
+use runner::systems::{
+    Addressing, ClientObservers, ClientSettings, NodeCommand, NodeSpec, Probe, Profile, Route,
+    SharedSystem, System,
+};
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -25,6 +23,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use workloads::{KvAnswer, KvClient};
 
@@ -36,36 +35,28 @@ const STAND_IN: &str = "NAMESPACES_TEST_STAND_IN";
 
 /// The reference cluster as a system whose nodes have one address each.
 struct Housed {
+    profile: Profile,
     /// Whether the node evades signals: its program runs in a separate session, under a process that survives when the
     /// node is killed.
     escaping: bool,
 }
 
-impl System for Housed {
-    fn name(&self) -> &str {
-        "housed"
-    }
-
-    fn about(&self) -> &str {
-        "the reference cluster in namespaces"
-    }
-
-    fn version(&self) -> String {
-        Reference.version()
-    }
-
-    fn marks(&self, files: &[std::path::PathBuf]) -> Vec<MarkCount> {
-        Reference.marks(files)
+impl Housed {
+    fn new(escaping: bool) -> Self {
+        let mut profile = Profile::new("housed", "the reference cluster in namespaces");
+        profile.nodes.addressing =
+            Addressing::OneAddress { peers: vec![PEERS], client: CLIENTS, unshared: None };
+        Self { profile, escaping }
     }
 }
 
-impl NodeProgram for Housed {
-    fn wiring(&self) -> Addressing {
-        Addressing::OneAddress { peers: vec![PEERS], client: CLIENTS, unshared: None }
+impl System for Housed {
+    fn profile(&self) -> &Profile {
+        &self.profile
     }
 
     fn command(&self, spec: &NodeSpec) -> NodeCommand {
-        let own = spec.home.unwrap().own;
+        let own = spec.addresses.unwrap().own;
         let mut command = Reference.command(spec);
         for argument in &mut command.args {
             *argument = match argument.split_once('=') {
@@ -89,43 +80,21 @@ impl NodeProgram for Housed {
     fn probe(&self, spec: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
         Reference.probe(spec, address)
     }
-}
 
-impl ClientFactory for Housed {
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
         Reference.client(settings, observers)
     }
 }
 
-impl FaultTolerance for Housed {
-    fn powers(&self) -> &'static [Capability] {
-        Reference.powers()
-    }
-
-    fn fault_budget(&self, nodes: u16) -> faults::Budget {
-        Reference.fault_budget(nodes)
-    }
-
-    fn recovery_limit(&self, election: Duration) -> Duration {
-        Reference.recovery_limit(election)
-    }
-}
-
 fn deploy(shared_network: bool) -> Cluster {
-    deploy_as(&Housed { escaping: false }, 3, shared_network)
+    deploy_as(Housed::new(false), 3, shared_network)
 }
 
-fn deploy_as(system: &'static Housed, nodes: u16, shared_network: bool) -> Cluster {
+fn deploy_as(system: Housed, nodes: u16, shared_network: bool) -> Cluster {
     let folder = Folder::new();
-    let deployment = start(Settings {
-        system,
-        nodes: paths(folder.path(), nodes),
-        node: NodeSettings { segment_bytes: 1 << 20, ..NodeSettings::default() },
-        slow_node: None,
-        clock_shim: None,
-        relays: false,
-        shared_network,
-    });
+    let system = SharedSystem::Owned(Arc::new(system));
+    let settings = settings(paths(folder.path(), nodes));
+    let deployment = start(Settings { system, shared_network, ..settings });
     Cluster { deployment: deployment.unwrap(), _folder: folder }
 }
 
@@ -184,7 +153,7 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
         .flat_map(|node| [Link::new(old, node), Link::new(node, old)])
         .collect();
     let plan = NetworkPlan::hold(cut.iter().copied(), Heal::Deliver);
-    let before = deployment.hub().apply(plan).await.unwrap().counters;
+    let before = deployment.traffic().network().apply(plan).await.unwrap().counters;
     let deadline = Instant::now() + PATIENCE;
     let new = loop {
         let mut leader = None;
@@ -201,7 +170,8 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
     assert!(cluster.status(old).await.is_ok(), "it is asked past the cut");
     let mut pinned = cluster.client(Route::Node(new));
     assert_eq!(eventually(&mut *pinned, write("k", 2)).await, KvAnswer::Done);
-    let after = deployment.hub().apply(NetworkPlan::default()).await.unwrap().counters;
+    let after =
+        deployment.traffic().network().apply(NetworkPlan::default()).await.unwrap().counters;
     for link in cut {
         let passed = after[&link].since(&before[&link]);
         assert_eq!(passed.forwarded_bytes, 0, "{link}: {passed:?}");
@@ -261,7 +231,7 @@ fn a_kill_also_ends_a_daemon_that_has_left_its_node() {
     if !has_namespaces() {
         return;
     }
-    let cluster = deploy_as(&Housed { escaping: true }, 1, false);
+    let cluster = deploy_as(Housed::new(true), 1, false);
     cluster.deployment.kill(NodeId(1)).unwrap();
     cluster.deployment.restart(NodeId(1)).unwrap();
 }

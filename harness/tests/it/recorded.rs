@@ -2,12 +2,12 @@
 
 use crate::check::{history, read_after_two_writes};
 use crate::command::{Left, Place};
-use harness::plans::Plan;
-use harness::plans::Request;
-use harness::values::exit::Failure;
-use harness::values::seed::Seed;
-use harness::verdicts::VerdictDocument;
-use harness::verdicts::judging::error_document;
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::judging::error_document;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::plans::Plan;
+use runner::plans::Request;
 
 pub(crate) const RUN: &str = "results/20261120-152419-register-7";
 

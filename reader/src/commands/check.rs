@@ -25,19 +25,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use workloads::ExternalModel;
 
-/// Judges the histories and runs in `args` and prints the results.
+/// Judges the histories and runs in `args`, by the loaded `model` if there is one, and prints the results.
 ///
 /// # Errors
 /// When the arguments contradict each other, or when the only path cannot be judged.
-pub fn execute(args: &CheckArgs) -> Result<Exit, Failure> {
-    execute_with(args, None)
-}
-
-/// Like [`execute`], by the `model` if there is one.
-pub fn execute_with(
-    args: &CheckArgs,
-    model: Option<&'static ExternalModel>,
-) -> Result<Exit, Failure> {
+pub fn execute(args: &CheckArgs, model: Option<&'static ExternalModel>) -> Result<Exit, Failure> {
     if let [path] = &args.paths[..] {
         // A script that has lost its path must not pass by some other run.
         let describes_history =

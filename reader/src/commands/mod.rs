@@ -8,13 +8,15 @@ pub mod cli;
 pub mod help;
 pub mod latest;
 pub mod logs;
+mod manual;
 mod markdown;
 pub mod pager;
 pub mod report;
 
 use crate::output::terminal;
 use clap::{CommandFactory, Parser, Subcommand};
-use cli::{CheckArgs, HelpArgs, ReportArgs, WithModel};
+use cli::{CheckArgs, HelpArgs, ReportArgs};
+use help::Manual;
 use records::plan::model;
 use records::values::exit::{Exit, Failure};
 use std::panic::UnwindSafe;
@@ -43,9 +45,9 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Check recorded histories, or a run again
-    Check(WithModel<CheckArgs>),
+    Check(CheckArgs),
     /// Write the page of a run or history, or export it
-    Report(WithModel<ReportArgs>),
+    Report(ReportArgs),
     /// Print a run's logs, merged with its faults, roles and operations
     Logs(logs::Args),
     /// Show a page of the manual, or the help of a command
@@ -54,12 +56,12 @@ enum Command {
 
 /// Executes the command line of this process, and prints the failure if there is one.
 #[must_use]
-pub fn main() -> Exit {
+pub fn main(manual: Manual) -> Exit {
     terminal::program::register(ABSENT);
     let outcome = guarded(|| {
         refuse_absent_command()?;
         match cli::parse(Cli::command, std::env::args_os())? {
-            Ok(cli) => execute(cli),
+            Ok(cli) => execute(cli, manual),
             Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
         }
     });
@@ -101,15 +103,15 @@ fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {
     ExternalModel::load(path, None, model::OUTPUT).map_err(|why| model::failure(path, &why))
 }
 
-fn execute(cli: Cli) -> Result<Exit, Failure> {
+fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
     if cli.verbose {
         terminal::show_log();
     }
-    let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
+    let load = |path: &Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
-        Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
-        Command::Report(args) => report::execute_with(&args.base, load(args.model)?),
+        Command::Check(args) => check::execute(&args, load(&args.model)?),
+        Command::Report(args) => report::execute(&args, load(&args.model)?),
         Command::Logs(args) => logs::execute(&args),
-        Command::Help(args) => help::execute(Cli::command(), &args),
+        Command::Help(args) => manual.show(Cli::command(), &args),
     }
 }

@@ -24,15 +24,7 @@ use workloads::ExternalModel;
 ///
 /// # Errors
 /// When the arguments contradict each other.
-pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
-    execute_with(args, None)
-}
-
-/// Like [`execute`], but judges by the `model` if there is one.
-pub fn execute_with(
-    args: &ReportArgs,
-    model: Option<&'static ExternalModel>,
-) -> Result<Exit, Failure> {
+pub fn execute(args: &ReportArgs, model: Option<&'static ExternalModel>) -> Result<Exit, Failure> {
     if args.key.is_some() && args.kind != ReportKind::Edn {
         return Err(Failure::usage("`--key` only applies to `--as edn`"));
     }

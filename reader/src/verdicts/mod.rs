@@ -28,8 +28,6 @@ pub mod failures;
 pub mod judging;
 pub mod trials;
 
-// These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.
-pub use crate::released::checks::*;
 pub use checks::coverage::classes::ClassTests;
 pub use checks::planted::planted;
 pub use checks::raft::RaftRules;

@@ -78,9 +78,6 @@ impl JsonLines {
     }
 }
 
-// This type was released as unwind safe, which a lock without poisoning is not by itself.
-impl std::panic::RefUnwindSafe for JsonLines {}
-
 /// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
 /// killed writer can leave.
 ///

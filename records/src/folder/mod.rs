@@ -243,7 +243,7 @@ impl RunFolder {
         self.root.join("shards.jsonl")
     }
 
-    /// Returns the path of the measured waits. Runs of earlier releases have no such file.
+    /// Returns the path of the measured waits.
     pub fn waits(&self) -> PathBuf {
         self.root.join("waits.jsonl")
     }
@@ -401,18 +401,6 @@ impl RunFolder {
     #[must_use]
     pub fn node_marks(&self, node: NodeId) -> PathBuf {
         self.node(node).join("marks")
-    }
-
-    /// Returns the path at which earlier releases kept a node's clock offsets during a run.
-    #[must_use]
-    pub fn node_clock(&self, node: NodeId) -> PathBuf {
-        self.node(node).join("clock")
-    }
-
-    /// Returns the path at which earlier releases kept their library for clock faults during a run.
-    #[must_use]
-    pub fn clock_shim(&self) -> PathBuf {
-        self.root.join("nodes").join("clock.so")
     }
 
     /// Creates the folders of one node.

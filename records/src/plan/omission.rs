@@ -1,11 +1,11 @@
 //! The classes of faults that a plan leaves out, and why.
 
-use crate::released::omitted::RecordedOmission;
+use crate::migrate::StoredOmission;
 use serde::{Deserialize, Serialize};
 
 /// A class of faults that a plan leaves out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "RecordedOmission")]
+#[serde(from = "StoredOmission")]
 pub struct Omission {
     /// The name of the class.
     pub fault: String,

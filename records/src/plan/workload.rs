@@ -6,7 +6,6 @@ use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
 use workloads::{
     DecodeError, ExternalModel, Generator, Invocation, JudgeOptions, Settings, Workload,
@@ -56,10 +55,6 @@ impl OwnWorkload {
         workload == Some(PROGRAMS) && self.of_test.is_none()
     }
 }
-
-// A plan is a plain value in all other respects, and a run only reads its workload.
-impl UnwindSafe for OwnWorkload {}
-impl RefUnwindSafe for OwnWorkload {}
 
 impl PartialEq for OwnWorkload {
     fn eq(&self, other: &Self) -> bool {

@@ -362,9 +362,6 @@ impl Recovery {
                 self.service.relapses = relapses;
             }
             Observed::RateLowered => self.service.relapses.forgive(),
-            Observed::Note { text } if crate::released::lowered_rate(text).is_some() => {
-                self.service.relapses.forgive();
-            }
             Observed::Phase { phase: Phase::Settle } => {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);

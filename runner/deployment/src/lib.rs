@@ -46,7 +46,6 @@ mod leak;
 mod logs;
 mod node_process;
 mod process_log;
-pub mod released;
 mod reports;
 mod settings;
 mod starting;
@@ -66,7 +65,6 @@ pub use node_process::NodeProcess;
 pub use process_log::{EventListener, NodeEvent, NodeExit};
 pub use records::deployment::{DeploymentRecord, NodeRecord};
 pub use reports::crashes::PanicSearch;
-pub use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
 pub use starting::mounts;
@@ -104,7 +102,7 @@ pub struct Deployment {
 }
 
 struct Inner {
-    settings: StartSettings,
+    settings: Settings,
     /// How many times each node has been replaced. Nodes that were never replaced have no entry.
     incarnations: Mutex<BTreeMap<NodeId, u32>>,
     /// Whether a node runs the variant of `--upgrade-to`. Nodes that never did have no entry.
@@ -130,12 +128,6 @@ impl Deployment {
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         self.inner.settings.nodes.keys().copied().collect()
-    }
-
-    /// Returns the system under test.
-    #[must_use]
-    pub fn under_test(&self) -> &'static dyn System {
-        self.tested_system().leak()
     }
 
     pub fn tested_system(&self) -> &SharedSystem {

@@ -9,47 +9,27 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::{NodeSettings, Selection, SharedSystem, System};
+use systems::{NodeSettings, Selection, SharedSystem};
 
 /// Returns the time since the start of the run, on the recorder's clock.
 pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
 
 /// The settings of a deployment.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Settings {
-    /// The system under test.
-    pub system: &'static dyn System,
+    pub clock: RunClock,
+    pub system: SharedSystem,
     /// The nodes and the paths of their files. The folders must exist.
     pub nodes: BTreeMap<NodeId, NodePaths>,
-    /// The settings that all nodes share.
     pub node: NodeSettings,
     /// A node whose connections are slow for the whole run, without any fault.
     pub slow_node: Option<NodeId>,
-    /// Ignored: every node can have its own clocks, without a library.
-    pub clock_shim: Option<PathBuf>,
     /// Whether messages between nodes pass through relays, which can act on individual messages.
-    pub relays: bool,
-    /// Whether the nodes share this machine's network because namespaces are unavailable. Applies
-    /// only to nodes with one address for all peers.
-    pub shared_network: bool,
-}
-
-/// [`Settings`] with the system of a plan, and with what only a run provides.
-#[derive(Clone)]
-pub struct StartSettings {
-    pub clock: RunClock,
-    pub system: SharedSystem,
-    pub nodes: BTreeMap<NodeId, NodePaths>,
-    pub node: NodeSettings,
-    pub slow_node: Option<NodeId>,
     pub relays: bool,
     /// Sees the calls between the nodes. With it, the local packet network has relays in any case.
     pub calls: Option<Arc<CallWatch>>,
+    /// Whether nodes with one address for all peers share this machine's network, because namespaces are unavailable.
     pub shared_network: bool,
-    /// Whether nodes in namespaces are connected by proxies instead of packets. Only the public settings ask for
-    /// that, because their callers cut links through the proxies.
-    pub has_proxies_in_namespaces: bool,
     /// The folder of the run. Only containers, hosts and backups need it.
     pub folder: Option<RunFolder>,
     /// The secrets in the arguments of the nodes, which other hosts must mask too.
@@ -66,18 +46,18 @@ pub struct StartSettings {
     pub first_start_node: Option<NodeId>,
 }
 
-impl From<Settings> for StartSettings {
-    fn from(settings: Settings) -> Self {
+impl Settings {
+    /// Returns the settings of plain nodes on this machine, outside of a run.
+    pub fn new(system: SharedSystem, nodes: BTreeMap<NodeId, NodePaths>) -> Self {
         Self {
             clock: RunClock::start(),
-            system: SharedSystem::Static(settings.system),
-            nodes: settings.nodes,
-            node: settings.node,
-            slow_node: settings.slow_node,
-            relays: settings.relays,
+            system,
+            nodes,
+            node: NodeSettings::default(),
+            slow_node: None,
+            relays: false,
             calls: None,
-            shared_network: settings.shared_network,
-            has_proxies_in_namespaces: true,
+            shared_network: false,
             folder: None,
             typed_secrets: Vec::new(),
             capture: None,
@@ -98,8 +78,6 @@ pub struct NodePaths {
     pub data: PathBuf,
     /// The file in which the node counts how often the code of a seeded bug ran.
     pub marks: PathBuf,
-    /// Ignored: the clocks of a node need no file.
-    pub clock: PathBuf,
 }
 
 impl NodePaths {
@@ -113,7 +91,6 @@ impl NodePaths {
             log: std::path::absolute(folder.node_log(node))?,
             data: std::path::absolute(folder.node_data(node))?,
             marks: std::path::absolute(folder.node_marks(node))?,
-            clock: std::path::absolute(folder.node_clock(node))?,
         })
     }
 }

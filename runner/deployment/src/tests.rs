@@ -1,7 +1,7 @@
 //! Tests the deployment with a launcher that starts no processes and has no optional ability.
 
 use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
-use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
+use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, Settings};
 use super::{RealEnvironment, RunObserver, traffic};
 use faults::disk::DiskCommand;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
@@ -159,31 +159,12 @@ impl RunObserver for NoObserver {
 /// Starts two nodes, with their logs in `folder`.
 fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployError> {
     let logs = BTreeMap::from([N1, N2].map(|node| (node, folder.join(node.to_string()))));
-    let paths = |log: &PathBuf| NodePaths {
-        log: log.clone(),
-        data: PathBuf::new(),
-        marks: PathBuf::new(),
-        clock: PathBuf::new(),
-    };
+    let paths =
+        |log: &PathBuf| NodePaths { log: log.clone(), data: PathBuf::new(), marks: PathBuf::new() };
 
-    let settings = StartSettings {
-        clock: RunClock::start(),
-        system: SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", "")))),
-        nodes: logs.iter().map(|(node, log)| (*node, paths(log))).collect(),
-        node: NodeSettings::default(),
-        slow_node: None,
-        relays: false,
-        calls: None,
-        shared_network: false,
-        typed_secrets: Vec::new(),
-        has_proxies_in_namespaces: false,
-        folder: None,
-        capture: None,
-        hosts: None,
-        has_disks: false,
-        recovery_limit: Duration::ZERO,
-        first_start_node: None,
-    };
+    let system = SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", ""))));
+    let nodes = logs.iter().map(|(node, log)| (*node, paths(log))).collect();
+    let settings = Settings::new(system, nodes);
 
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {

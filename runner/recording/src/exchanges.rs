@@ -121,9 +121,6 @@ impl ExchangeLog {
     }
 }
 
-// The recorder was released as unwind safe, which a lock without poisoning is not by itself.
-impl std::panic::RefUnwindSafe for ExchangeLog {}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,7 +14,6 @@ pub mod live_recovery;
 pub mod logs;
 pub mod network;
 pub mod recorder;
-mod released;
 pub mod resources;
 pub mod ring;
 pub mod stall;

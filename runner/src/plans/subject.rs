@@ -8,7 +8,6 @@ use records::values::exit::Failure;
 use records::values::secrets::arguments::restore;
 use records::values::seed::Seed;
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -107,10 +106,6 @@ impl Plan {
         Ok(self.subject.under_test.insert(system).clone())
     }
 }
-
-// A plan is a plain value in all other respects, and a run only reads its subject.
-impl UnwindSafe for Subject {}
-impl RefUnwindSafe for Subject {}
 
 impl PartialEq for Subject {
     fn eq(&self, other: &Self) -> bool {

@@ -8,9 +8,5 @@ pub use drivers::{all, select};
 pub use drivers::{ballast, built_in, catalog, etcd, load, maelstrom, spelling};
 pub use systems::*;
 
-/// Hides the module of this name in `systems`. With a second, hidden path, its traits would look sealed to `.ci/released`.
-#[allow(hidden_glob_reexports, reason = "that is its purpose")]
-mod released {}
-
 #[cfg(test)]
 pub(crate) mod tests;

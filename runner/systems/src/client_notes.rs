@@ -1,8 +1,10 @@
 //! Side information from clients: revisions, and the behaviour of external client programs.
 
 use super::RepeatSchedule;
+use crate::described::quoted;
 use history::NodeId;
 use recording::recorder::RevisionLog;
+use std::fmt;
 use std::sync::Arc;
 
 /// The receivers of a client's side information.
@@ -29,13 +31,29 @@ pub struct Finding {
     pub node: Option<NodeId>,
     /// What the client did, with the line that it wrote.
     pub what: String,
-    /// The text of `what`, followed by the client's last line on standard error and the request
-    /// that it received, if any.
-    pub text: String,
+    /// The request that the client was given, in backticks.
+    pub request: Option<String>,
     /// The last lines that the client wrote to standard error, oldest first.
     pub stderr_lines: Vec<String>,
     /// Whether the client was only late. The cause may be outside the client, so the verdict does not depend on it.
     pub is_late: bool,
+}
+
+impl Finding {
+    /// Returns what the client did, with its last line on standard error.
+    pub fn text(&self) -> String {
+        let Some(last) = self.stderr_lines.last() else { return self.what.clone() };
+        format!("{}, and said last {} to standard error", self.what, quoted(last.trim()))
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.request {
+            Some(request) => write!(f, "{}; it was asked {request}", self.text()),
+            None => f.write_str(&self.text()),
+        }
+    }
 }
 
 /// Records the behaviour of external client programs. Clients call these methods during operations,

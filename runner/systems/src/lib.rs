@@ -42,7 +42,6 @@ pub mod described;
 mod nodes;
 pub mod process;
 mod profile;
-pub mod released;
 pub mod retry_timer;
 #[cfg(any(test, feature = "samples"))]
 pub mod samples;

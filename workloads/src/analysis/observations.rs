@@ -35,7 +35,7 @@ impl std::fmt::Display for UnsuccessfulFunction {
 /// Returns the reason why a history cannot reveal a bug. Returns `None` if at least one answer could have been wrong.
 /// `properties` are those of the workload.
 #[must_use]
-pub fn why_nothing_observed_with(properties: &Properties, history: &History) -> Option<String> {
+pub fn why_nothing_observed(properties: &Properties, history: &History) -> Option<String> {
     if history.operations.iter().any(|operation| observes(properties, history, operation)) {
         return None;
     }
@@ -118,11 +118,14 @@ struct Failures<'a> {
 
 #[cfg(test)]
 mod tests {
-    #![expect(deprecated, reason = "the released function chooses the properties by the header")]
-
     use super::*;
     use crate::promise::tests::{Line, Line::*, history};
-    use crate::why_nothing_observed;
+
+    fn why_nothing_observed(history: &History) -> Option<String> {
+        let workload = crate::by_name(&history.header.workload);
+        let properties = workload.map_or(Properties::DEFAULT, |workload| workload.properties());
+        super::why_nothing_observed(&properties, history)
+    }
 
     fn observed(lines: &[Line]) -> String {
         why_nothing_observed(&history("any", lines)).unwrap_or_else(|| "something".to_owned())

@@ -146,7 +146,7 @@ fn a_malformed_answer_is_a_violation_and_a_malformed_invocation_an_error() {
 fn its_own_properties_are_used() {
     let offered = single_call("offer", json!(1), json!(1));
     assert!(
-        workloads::why_nothing_observed_with(&MAXIMUM.properties(), &offered).is_some(),
+        workloads::why_nothing_observed(&MAXIMUM.properties(), &offered).is_some(),
         "an offer alone observes nothing"
     );
 

@@ -2,7 +2,7 @@
 
 pub mod episode;
 
-use crate::args::{LayeredSimulateArgs, SimulateArgs};
+use crate::args::SimulateArgs;
 use crate::store;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, summary};
@@ -15,15 +15,7 @@ use runner::systems::reference::simulate::{Layers, Simulation};
 /// # Errors
 /// When an argument is out of range, or when the result cannot be printed.
 pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
-    simulate(args, Layers::default())
-}
-
-/// Like [`execute`], with the layers that the flags ask for.
-pub(crate) fn execute_layered(args: &LayeredSimulateArgs) -> Result<Exit, Failure> {
-    simulate(&args.base, Layers { relays: args.relays, shards: args.shards })
-}
-
-fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
+    let layers = Layers { relays: args.relays, shards: args.shards };
     let simulation = Simulation {
         seed: args.seed.0,
         nodes: args.nodes,

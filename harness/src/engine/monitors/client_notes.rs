@@ -157,10 +157,10 @@ impl ClientNotes for RunNotes {
     /// Counts a finding, and ends the run if the program has proved not to be a client. A late answer then goes to
     /// the log, and the first [`MAX_FINDINGS`] other findings go to the journal.
     fn finding(&self, finding: Finding) {
-        let Finding { node, text, is_late, .. } = finding.clone();
+        let Finding { node, is_late, .. } = finding;
         let count = if is_late { &self.late } else { &self.findings };
         let earlier_count = count.fetch_add(1, Ordering::Relaxed);
-        self.first.lock().get_or_insert(finding);
+        self.first.lock().get_or_insert_with(|| finding.clone());
         if self.are_conclusive()
             && let Some(failure) = self.never_answered()
         {
@@ -168,15 +168,15 @@ impl ClientNotes for RunNotes {
             self.not_a_client.send_if_modified(|known| known.replace(failure).is_none());
         }
         if is_late {
-            return self.log_output(format!("(a client was late: {text})\n").as_bytes());
+            return self.log_output(format!("(a client was late: {finding})\n").as_bytes());
         }
-        *self.last_error.lock() = Some(text.clone());
-        let text = match earlier_count.cmp(&MAX_FINDINGS) {
-            std::cmp::Ordering::Less => text,
-            std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
+        *self.last_error.lock() = Some(finding.to_string());
+        let (text, request) = match earlier_count.cmp(&MAX_FINDINGS) {
+            std::cmp::Ordering::Less => (finding.text(), finding.request),
+            std::cmp::Ordering::Equal => ("further problems were not recorded".to_owned(), None),
             std::cmp::Ordering::Greater => return,
         };
-        self.journal.record(records::released::finding(node, &text));
+        self.journal.record(records::Observed::Finding { node, text, request });
     }
 
     fn answered(&self) {
@@ -253,8 +253,13 @@ mod tests {
 
     fn finding(text: &str, is_late: bool) -> Finding {
         let stderr_lines = vec!["Traceback:".to_owned(), "NameError".to_owned()];
-        let text = text.to_owned();
-        Finding { node: Some(NodeId(1)), what: format!("it {text}"), text, stderr_lines, is_late }
+        Finding {
+            node: Some(NodeId(1)),
+            what: format!("it {text}"),
+            request: None,
+            stderr_lines,
+            is_late,
+        }
     }
 
     #[test]

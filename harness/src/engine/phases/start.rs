@@ -22,9 +22,7 @@ use records::values::exit::Failure;
 use records::values::seed::Seed;
 use records::{Observed, RunFolder, start_file, write_json_unmasked};
 use runner::deployment::launcher::OnWait;
-use runner::deployment::{
-    Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
-};
+use runner::deployment::{Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
 use runner::plans::Plan;
 use runner::recording::calls::CallLog;
 use runner::recording::logs::Stamper;
@@ -44,7 +42,7 @@ use workloads::{KvClient, Workload};
 
 /// Starts the nodes, and blocks until they are ready.
 pub(in crate::engine) type Launch =
-    Box<dyn FnOnce(StartSettings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
+    Box<dyn FnOnce(Settings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
 
 /// Everything that exists before the run starts: plan, folder, options.
 pub(in crate::engine) struct RunSetup<'a> {
@@ -154,7 +152,7 @@ fn recorder(
     options: &Options,
     workload: &dyn Workload,
     header: &Header,
-    settings: &StartSettings,
+    settings: &Settings,
 ) -> Result<Arc<Recorder>, Failure> {
     let recorder =
         Recorder::start_on(settings.clock.clone(), start_file(&folder.history(), Ok)?, header)?;
@@ -233,7 +231,7 @@ fn groups(
 
 /// Starts to stamp the logs, except those that the launcher stamps.
 fn stamper(
-    settings: &StartSettings,
+    settings: &Settings,
     folder: &RunFolder,
     clock: Arc<Recorder>,
 ) -> std::io::Result<Stamper> {
@@ -288,7 +286,7 @@ fn header(plan: &Plan, workload: &dyn Workload) -> Header {
 /// Launches the nodes on a blocking thread, and shows what the launch waits for.
 async fn deploy(
     launch: Launch,
-    settings: StartSettings,
+    settings: Settings,
     recorder: Arc<Recorder>,
     sink: Arc<dyn Sink>,
 ) -> Result<Deployment, Failure> {
@@ -378,7 +376,7 @@ pub(crate) fn settings(
     nodes: &[NodeId],
     options: &Options,
     clock: RunClock,
-) -> Result<StartSettings, Failure> {
+) -> Result<Settings, Failure> {
     let system = plan.system().clone();
     let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
     let mut paths = BTreeMap::new();
@@ -387,7 +385,7 @@ pub(crate) fn settings(
         paths.insert(*node, NodePaths::of(folder, *node).map_err(lost)?);
     }
 
-    Ok(StartSettings {
+    Ok(Settings {
         clock,
         system,
         nodes: paths,
@@ -411,7 +409,6 @@ pub(crate) fn settings(
         relays: plan.faults.iter().any(|class| faults::registry::needs(class, Capability::Message)),
         calls: None,
         shared_network: plan.shared_network.is_some(),
-        has_proxies_in_namespaces: false,
         first_start_node: crash_states::first_start_node(plan),
         folder: Some(folder.clone()),
         capture: options.capture.then(|| folder.capture()),

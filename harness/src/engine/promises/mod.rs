@@ -33,7 +33,7 @@ use execution::Runner;
 use records::values::exit::Failure;
 use records::values::text::label;
 use records::{Ending, ProgramRole, ResultsError, RunFolder, Stated};
-use runner::deployment::StartSettings;
+use runner::deployment::Settings;
 use runner::deployment::assertions;
 use runner::deployment::launcher::{ClientsHost, EntryPoint};
 use runner::recording::recorder::Recorder;
@@ -54,7 +54,7 @@ const GRACE_FOR_FINALLY: Duration = Duration::from_secs(60);
 /// Starts to read the assertions of all nodes and containers. This must precede their start, because they may
 /// overwrite what they state first.
 pub(super) fn collect(
-    settings: &StartSettings,
+    settings: &Settings,
     folder: &RunFolder,
     recorder: Arc<Recorder>,
 ) -> std::io::Result<Arc<AssertionCollector>> {

@@ -57,7 +57,7 @@ fn execute_job(Job { mut plan, setup, .. }: Job, channel: &Channel) -> Result<Ex
     let signals = Signals::listen()?;
     // The clock of the run starts a moment later, so a stop is never late.
     channel.set(Word::Origin, wall_clock_ns());
-    Ok(engine::execute_plan(&plan, &folder, &options, Arc::new(ConsoleSink), &signals)?.exit)
+    Ok(engine::execute(&plan, &folder, &options, Arc::new(ConsoleSink), &signals)?.exit)
 }
 
 /// Nothing sets the wall clock of the machine, so it is as steady as the clock of the run.

@@ -292,6 +292,3 @@ fn failure_time(document: &VerdictDocument, observations: &[Observation]) -> Opt
         .chain(assertion_checks.filter_map(|check| check.moment(0)))
         .min()
 }
-
-#[cfg(test)]
-mod tests;

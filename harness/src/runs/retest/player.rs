@@ -161,7 +161,7 @@ impl Player {
         let folder =
             RunFolder::create(&self.results_of(run), "crash-state", &plan.workload, plan.seed)?;
         let options = engine::Options { kept_states: Some(trials), ..engine::Options::default() };
-        engine::execute_plan(&plan, &folder, &options, Arc::new(NullSink), &self.signals)?;
+        engine::execute(&plan, &folder, &options, Arc::new(NullSink), &self.signals)?;
         Ok(folder)
     }
 

@@ -1,7 +1,6 @@
 //! Checks that the commands which nodes and `harness client` advise are commands of this program.
 
 use crate::args::{self, Command};
-use crate::commands::help::help;
 use regex::Regex;
 use std::ffi::OsString;
 use std::path::Path;
@@ -34,7 +33,7 @@ fn every_advised_command_is_accepted() {
         let parsed = args::parse(line.split(' ').map(OsString::from));
         let cli = parsed.unwrap_or_else(|failure| panic!("`{}`: {failure}", &found[1]));
         if let Ok(Command::Help(args)) = cli.map(|cli| cli.command) {
-            help(args.topic.as_deref()).unwrap();
+            reader::manual!().help(crate::args::command(), args.topic.as_deref()).unwrap();
         }
         count += 1;
     }

@@ -185,7 +185,7 @@ fn deploy() -> Result<Deployment, Failure> {
     let settings =
         engine::start_settings(&plan, &folder, &nodes, &Options::default(), clock.clone())?;
     let now = Arc::new(move || Nanos(clock.elapsed().as_nanos() as u64));
-    Deployment::start_reporting(supervisor, settings, now, &drop)
+    Deployment::start(supervisor, settings, now, &drop)
 }
 
 /// Carries the connections to a fixed port on to a proxy.

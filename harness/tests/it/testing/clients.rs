@@ -56,7 +56,7 @@ fn has_recorded(results: &std::path::Path, file: &str, text: &str) -> bool {
 fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
     let results = Folder::new();
     let calls = Arc::new(AtomicUsize::new(0));
-    let test = store().results(results.path()).attempt(Duration::from_secs(1));
+    let test = store().results(results.path()).timeout(Duration::from_secs(1));
     let root = results.path().to_owned();
     // However short the work is, the run repeats writes until every node has served one.
     let test = test.client(move |address| {
@@ -78,8 +78,8 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
     });
 
     let outcome = test.run();
-    assert_eq!(check(&outcome, "linearizable").unwrap().verdict, Verdict::Valid, "{outcome}");
-    assert_eq!(check(&outcome, "clients").unwrap().verdict, Verdict::Unknown, "{outcome}");
+    assert_eq!(check(&outcome, "linearizable"), Some(Verdict::Valid), "{outcome}");
+    assert_eq!(check(&outcome, "clients"), Some(Verdict::Unknown), "{outcome}");
     let history = std::fs::read_to_string(outcome.folder().unwrap().join("history.jsonl")).unwrap();
     for error in ["client-error", "client-panic", "client-answer", "timeout"] {
         let line = history.lines().find(|line| line.contains(error));
@@ -133,7 +133,7 @@ fn clients_that_hang_do_not_pile_up() {
     };
 
     let results = Folder::new();
-    let test = store().client(open).clients(40).rate(2_000).attempt(Duration::from_millis(50));
+    let test = store().client(open).clients(40).rate(2_000).timeout(Duration::from_millis(50));
     let test = test.time(Duration::from_secs(1)).results(results.path());
     let run = std::thread::spawn(|| test.run());
 

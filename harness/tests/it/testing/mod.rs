@@ -2,12 +2,9 @@
 
 mod clients;
 mod guest;
+mod own;
 
 use crate::folder::Folder;
-use harness::systems::{
-    Addressing, ClientObservers, ClientSettings, NodeCommand, NodeSpec, Profile, System,
-};
-use harness::testing::workloads::KvClient;
 use harness::testing::{Outcome, Verdict};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -37,7 +34,7 @@ include!("example.rs");
 fn short(test: Test) -> Test {
     let test = test.nodes(2).clients(4).rate(200).faults([]).workload("register");
     // A busy machine must not cause timeouts.
-    test.min_time(Duration::from_millis(300)).attempt(Duration::from_secs(20)).seed(1)
+    test.min_time(Duration::from_millis(300)).timeout(Duration::from_secs(20)).seed(1)
 }
 
 fn store() -> Test {
@@ -52,8 +49,11 @@ fn panic_message(assert: impl FnOnce()) -> String {
     *std::panic::catch_unwind(AssertUnwindSafe(assert)).unwrap_err().downcast().unwrap()
 }
 
-fn check<'a>(outcome: &'a Outcome, name: &str) -> Option<&'a harness::verdicts::Check> {
-    outcome.document().checks.iter().find(|check| check.name == name)
+/// Returns the verdict of a check, or `None` if the run has no such check.
+fn check(outcome: &Outcome, name: &str) -> Option<Verdict> {
+    let document = outcome.document();
+    let check = document["checks"].as_array()?.iter().find(|check| check["name"] == name)?;
+    serde_json::from_value(check["verdict"].clone()).ok()
 }
 
 #[test]
@@ -76,7 +76,10 @@ fn the_planted_bug_fails_the_test_with_its_explanation() {
     let outcome = test.time(Duration::from_secs(60)).seed(1).results(folder.path()).run();
 
     assert_eq!(outcome.verdict(), Verdict::Invalid, "{outcome}");
-    assert!(outcome.document().seconds.run < 55.0, "the run ends at the first violation");
+    assert!(
+        outcome.document()["seconds"]["run"].as_f64().unwrap() < 55.0,
+        "the run ends at the first violation"
+    );
 
     let run = outcome.folder().unwrap().to_owned();
     let message = panic_message(|| outcome.assert_valid());
@@ -110,35 +113,6 @@ fn wrong_settings_are_errors_that_name_the_remedy() {
         let message = panic_message(|| outcome.assert_invalid());
         assert!(message.contains(expected), "{message}");
     }
-}
-
-struct Store(Profile);
-
-impl System for Store {
-    fn profile(&self) -> &Profile {
-        &self.0
-    }
-
-    fn command(&self, spec: &NodeSpec) -> NodeCommand {
-        let own = spec.addresses.unwrap().own.client.ip().to_string();
-        let args = vec![own.clone(), own, spec.data.display().to_string()];
-        NodeCommand { program: SERVER.clone(), args, env: Vec::new() }
-    }
-
-    fn client(&self, _: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
-        unreachable!("the test brings a client")
-    }
-}
-
-#[test]
-fn a_system_in_rust_is_judged_as_cautiously_as_a_file() {
-    // The name of a built-in system must not lend it that system's checks.
-    let mut profile = Profile::new("etcd", "one node");
-    profile.nodes.addressing =
-        Addressing::OneAddress { peers: vec![7000], client: 7000, unshared: None };
-    let outcome = short(Test::new(Store(profile))).nodes(1).client(connect).run();
-    assert!(check(&outcome, "clients").is_some() && check(&outcome, "revisions").is_none());
-    outcome.assert_valid();
 }
 
 #[test]

@@ -18,17 +18,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 use values::{bytes, format, json_value};
 
-/// The flags of a command that judges histories. The released types of the other flags cannot grow.
-#[derive(Clone, Debug, Args)]
-pub struct WithModel<A: Args> {
-    /// The other flags.
-    #[command(flatten)]
-    pub base: A,
-    /// Check by your own model, a program; `harness help own-model`
-    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
-    pub model: Option<PathBuf>,
-}
-
 /// `harness check`.
 #[derive(Clone, Debug, Args)]
 #[command(
@@ -86,6 +75,9 @@ pub struct CheckArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
+    /// Check by your own model, a program; `harness help own-model`
+    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
+    pub model: Option<PathBuf>,
 }
 
 /// `harness help`.

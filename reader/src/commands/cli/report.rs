@@ -59,6 +59,9 @@ pub struct ReportArgs {
     /// Memory limit for checking each history
     #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
     pub memory: u64,
+    /// Check by your own model, a program; `harness help own-model`
+    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
+    pub model: Option<PathBuf>,
 }
 
 /// What `harness report` writes.

@@ -30,7 +30,7 @@ fn judged(
     let ready = ["n1", "n2", "n3"].map(|node| (0, json!({"type": "ready", "node": node})));
     let observations = &Vec::from_iter(ready.iter().chain(seen).map(|(time, what)| Observation {
         time: Nanos(time * 1_000_000_000),
-        what: from_value::<records::released::Observed>(what.clone()).unwrap().into(),
+        what: from_value(what.clone()).unwrap(),
     }));
     let history = &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
     let check = judge(&Facts { observations, ..Facts::of(history) });
@@ -40,7 +40,7 @@ fn judged(
 }
 
 fn exit(cause: &str, line: &str) -> Value {
-    json!({"type": "exit", "node": "n2", "status": "exit code 1", "cause": cause, "log": [line]})
+    json!({"type": "exit", "node": "n2", "status": {"code": 1}, "cause": cause, "log": [line]})
 }
 
 #[test]

@@ -15,7 +15,7 @@ use history::{History, NodeId, read_jsonl_parallel};
 use records::deployment::DeploymentRecord;
 use records::plan::{OwnWorkload, PlanRecord};
 use records::values::exit::Failure;
-use records::{LineFile, Observation, Observed, Record, RunFolder};
+use records::{LineDamage, LineFile, Observation, Observed, Record, RunFolder};
 use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -222,8 +222,9 @@ impl Inputs {
             .and_then(|text| serde_json::from_slice::<DeploymentRecord>(&text).ok())
             .map(|record| record.system);
         inputs.verdict = document(&folder.verdict(), notes).map(VerdictDocument::upgraded);
-        inputs.receipts = lines(&folder.faults(), "faults", notes);
-        inputs.observations = lines(&folder.cluster(), "cluster", notes);
+        let receipts = LineFile::of_run(folder.faults(), "faults").read();
+        inputs.receipts = lines(receipts, &folder.faults(), notes);
+        inputs.observations = lines(Observation::read_all(folder), &folder.cluster(), notes);
         inputs.observations.sort_by_key(|observation| observation.time);
         inputs.files = files(folder, inputs.plan.as_ref().map_or(0, |plan| plan.nodes));
         inputs
@@ -256,8 +257,8 @@ fn document<T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Option
 }
 
 /// Reads the whole lines of a record, and adds what was skipped to `notes`.
-fn lines<T: DeserializeOwned>(path: &Path, field: &'static str, notes: &mut Vec<String>) -> Vec<T> {
-    let read = match LineFile::of_run(path.to_owned(), field).read() {
+fn lines<T>(record: Record<(Vec<T>, LineDamage)>, path: &Path, notes: &mut Vec<String>) -> Vec<T> {
+    let read = match record {
         Record::Present(lines) => Ok(lines),
         Record::Absent => Err(NO_SUCH_FILE.to_owned()),
         Record::Unreadable(why) => Err(why),

@@ -10,7 +10,6 @@ use crate::verdicts::{
 use history::{Nanos, NodeId};
 use records::event::{Event, Phase, WorkProgress};
 use records::plan::PlanRecord;
-use records::released::Omitted;
 use records::values::exit::Failure;
 use std::time::Duration;
 
@@ -144,7 +143,9 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
         ("power-loss", "unavailable here, because there is no /dev/fuse"),
         ("starve", "other seeds play these"),
     ] {
-        plan.omitted.push(Omitted { fault: fault.to_owned(), reason: reason.to_owned() }.into());
+        plan.omitted.push(
+            serde_json::from_value(serde_json::json!({"fault": fault, "reason": reason})).unwrap(),
+        );
     }
 
     let events = status::omissions(&plan, false, false);

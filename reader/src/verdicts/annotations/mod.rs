@@ -202,8 +202,7 @@ mod tests {
         let receipt = json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n2"], "injected": 1, "in_effect": 1,
             "healed": 2, "evidence": {"strike": strike}, "effective": true, "reason": ""});
         let receipts = &[from_value(receipt).unwrap()];
-        let exit =
-            json!({"time": 9, "type": "exit", "node": "n2", "status": "", "cause": "unexplained"});
+        let exit = json!({"time": 9, "type": "exit", "node": "n2", "status": {"other": ""}, "cause": "unexplained"});
         let injections = &crate::verdicts::evidence::injection::injections(receipts, &[]);
         let observations = &[from_value(exit).unwrap()];
         let facts = Facts { injections, observations, ..Facts::of(&history) };

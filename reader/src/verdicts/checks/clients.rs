@@ -73,7 +73,11 @@ mod tests {
         let check = |findings: &[(Option<NodeId>, &str)]| {
             let observation = |(node, text): &(Option<NodeId>, &str)| Observation {
                 time: Nanos(1),
-                what: records::released::finding(*node, text),
+                what: Observed::Finding {
+                    node: *node,
+                    text: text.to_string(),
+                    request: Some("`x`".to_owned()),
+                },
             };
             let observations: Vec<Observation> = findings.iter().map(observation).collect();
             clients(&Facts {
@@ -94,12 +98,12 @@ mod tests {
         assert_eq!(two.facts["findings"].as_array().unwrap().len(), 2);
 
         // A long message is shortened within its quotation, and the facts keep the whole text.
-        let long = format!("it wrote `{}`, which is not JSON; it was asked `x`", "a".repeat(150));
+        let long = format!("it wrote `{}`, which is not JSON", "a".repeat(150));
         let cut = check(&[(Some(NodeId(2)), &long), (None, "x")]);
         let a = "a".repeat(19);
         let told = format!("a client of n2: it wrote `{a}…`, which is not JSON (and 1 more)");
         assert_eq!(cut.message, told);
-        assert_eq!(cut.facts["findings"][0], format!("a client of n2: {long}"));
+        assert_eq!(cut.facts["findings"][0], format!("a client of n2: {long}; it was asked `x`"));
 
         // Without a quotation, the end is cut.
         let endless = check(&[(None, &"b".repeat(500)), (None, "x")]).message;

@@ -1,6 +1,6 @@
 //! The names of checks, the reasons of failures and the rules of Raft, by which code decides.
 //!
-//! These enums can grow: `verdict.json` holds them as text, and `harness::verdict` has the released copies.
+//! `verdict.json` holds them as text.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -50,8 +50,9 @@ mod tests {
     /// Returns the line `Exit` for a failure of n1 at 30 s. Each exit has a second, a node and a cause.
     fn line(name: CheckName, exits: &[(u64, &str, &str)]) -> Option<String> {
         let observations = &Vec::from_iter(exits.iter().map(|&(second, node, cause)| {
-            let status = if cause == "permitted" { "exit code 3, to be restarted" } else { "SIGKILL" };
-            let exit = json!({"time": second * SECOND, "type": "exit", "node": node, "status": status, "cause": cause});
+            let asks_restart = cause == "permitted";
+            let status = if asks_restart { json!({"code": 3}) } else { json!({"signal": 9}) };
+            let exit = json!({"time": second * SECOND, "type": "exit", "node": node, "status": status, "cause": cause, "asks_restart": asks_restart});
             from_value(exit).unwrap()
         }));
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();

@@ -240,7 +240,7 @@ fn a_scene_holds_the_whole_proof_however_long_ago_it_began() {
 #[test]
 fn the_scene_of_a_crash_ends_with_the_exit() {
     let exit = |ms: u64, cause| -> Observation {
-        let exit = json!({"time": ms * 1_000_000, "type": "exit", "node": "n3", "status": "", "cause": cause});
+        let exit = json!({"time": ms * 1_000_000, "type": "exit", "node": "n3", "status": {"other": ""}, "cause": cause});
         serde_json::from_value(exit).unwrap()
     };
     let checks =
@@ -324,7 +324,7 @@ fn a_node_that_stays_down_may_hold_a_missed_write() {
     // n3 crashes either before the cluster is asked, or afterwards.
     for (crash_ms, expected) in [(17, "missed-write"), (50, "lost-write")] {
         let mut input = asked(input("kv", "write 1; write 2; read null 1; n1:read null 1", &[]));
-        let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": "exit code 1", "cause": "unexplained"});
+        let exit = json!({"time": crash_ms * 1_000_000, "type": "exit", "node": "n3", "status": {"code": 1}, "cause": "unexplained"});
         input.observations.push(serde_json::from_value(exit).unwrap());
         let document = judge(&input, &CheckOptions::default()).unwrap().0;
         assert_eq!(document.checks[0].failures()[0].signature.kind.to_string(), expected);

@@ -183,7 +183,7 @@ impl CheckInput {
         use Dependents::{All, Only};
 
         self.receipts = lines(loaded, folder.faults(), "faults", All).unwrap_or_default();
-        let observations = LineFile::of_run(folder.cluster(), "cluster").read();
+        let observations = Observation::read_all(folder);
         let observations = observations.map(|(lines, damage)| (until_check(lines), damage));
         self.observations =
             loaded.take_lines(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
@@ -289,7 +289,7 @@ fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
 /// Reads the receipts and observations of a run without its history. Skips what cannot be read.
 pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
     let receipts = LineFile::of_run(folder.faults(), "faults").read().present();
-    let observations = LineFile::of_run(folder.cluster(), "cluster").read().present();
+    let observations = Observation::read_all(folder).present();
     (receipts.unwrap_or_default().0, observations.unwrap_or_default().0)
 }
 

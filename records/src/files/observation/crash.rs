@@ -12,7 +12,7 @@ use std::fmt;
 pub enum RecordedStatus {
     Code(i32),
     Signal(i32),
-    /// A text from an early release or another program. It is only shown.
+    /// A text that is neither. It is only shown.
     Other(String),
 }
 

@@ -1,10 +1,8 @@
 //! The lines of `cluster.jsonl`: observations of the nodes, the phases and the harness.
 //!
-//! The first line is the header `{"cluster":1}`. Each further line is one observation with its time, appended as it
+//! The first line is the header `{"cluster":2}`. Each further line is one observation with its time, appended as it
 //! is made. All checks except the workload's own read these lines, during the run and from disk. Roles and terms are
 //! sampled by polling, and only some samples are written.
-//!
-//! [`Observed`] can grow, because [`crate::released`] converts it at the file and for other programs.
 
 mod counts;
 mod crash;
@@ -14,7 +12,7 @@ pub use crash::{Crash, CrashKind, RecordedStatus};
 
 use crate::event::Phase;
 use crate::lost_output::LostOutput;
-use crate::released::Line;
+use crate::{LineDamage, LineFile, Record, RunFolder, migrate};
 use faults::NodeKind;
 use history::{Nanos, NodeId};
 use serde::de::value::{Error, StrDeserializer};
@@ -32,20 +30,40 @@ pub struct ObservationHeader {
 
 impl ObservationHeader {
     /// The header that this version of the harness writes.
-    pub const CURRENT: Self = Self { cluster: 1 };
+    pub const CURRENT: Self = Self { cluster: 2 };
 }
 
 /// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Line", into = "Line")]
 pub struct Observation {
     /// The time of the observation, on the recorder's clock.
     pub time: Nanos,
     /// The observation.
+    #[serde(flatten)]
     pub what: Observed,
 }
 
 impl Observation {
+    /// Returns the observations of a run, and which lines were skipped.
+    pub fn read_all(folder: &RunFolder) -> Record<(Vec<Self>, LineDamage)> {
+        let current = ObservationHeader::CURRENT;
+        let file = LineFile::new(folder.cluster(), "cluster", current.cluster).readable_from(1);
+        file.open().map(|mut lines| {
+            if lines.header() == Some(current) {
+                return (lines.values(), lines.damage().clone());
+            }
+
+            let mut all = Vec::new();
+            while let Some(line) = lines.next_value() {
+                match migrate::observations(line) {
+                    Ok(converted) => all.extend(converted),
+                    Err(error) => lines.reject(&error.to_string()),
+                }
+            }
+            (all, lines.damage().clone())
+        })
+    }
+
     /// Leaves out what nodes of other kinds have reported, because each kind has its own terms and indexes. `None`
     /// stands for all nodes.
     pub fn of_kind<'a>(all: &'a [Self], kind: Option<&NodeKind>) -> Cow<'a, [Self]> {
@@ -81,7 +99,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Returns the role of this name. Released types hold roles as text.
+    /// Returns the role of this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::deserialize(StrDeserializer::<Error>::new(name)).ok()
     }
@@ -165,6 +183,7 @@ pub enum Observed {
         /// Why the process ended.
         cause: ExitCause,
         /// Whether the node ended in order to be started again, with a code that `restart_on` lists.
+        #[serde(default)]
         asks_restart: bool,
         /// The last lines of the node's log, if the exit is unexplained.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -175,6 +194,7 @@ pub enum Observed {
         /// The node.
         node: NodeId,
         /// The lines of the panic.
+        #[serde(default)]
         log: Vec<String>,
     },
     /// The harness's scheduling delays and the machine's CPU load since the previous sample.
@@ -357,26 +377,34 @@ pub enum ExitCause {
 
 #[cfg(test)]
 mod tests {
-    use super::{Observation, ObservationHeader, Observed};
-    use crate::read_lines;
-    use history::{Nanos, NodeId};
+    use super::*;
+    use serde_json::json;
 
     #[test]
-    fn lines_read_back_and_a_torn_one_is_dropped() {
-        let ready = Observation { time: Nanos(5), what: Observed::Ready { node: NodeId(2) } };
-        let line = serde_json::to_string(&ready).unwrap();
-        assert_eq!(line, r#"{"time":5,"type":"ready","node":"n2"}"#);
-        let text = format!("{{\"cluster\":1}}\n{line}\n{{\"time\":7,\"ty");
-        let (header, lines): (ObservationHeader, Vec<Observation>) =
-            read_lines(text.as_bytes()).unwrap().unwrap();
-        assert_eq!(header, ObservationHeader::CURRENT);
-        assert_eq!(lines, [ready]);
-    }
+    fn both_versions_give_the_same_observation() {
+        let exit = Observed::Exit {
+            node: NodeId(2),
+            status: RecordedStatus::Code(3),
+            cause: ExitCause::Unexplained,
+            asks_restart: false,
+            log: Vec::new(),
+        };
+        let exit = Observation { time: Nanos(5), what: exit };
+        let first = json!({"time": 5, "type": "exit", "node": "n2", "status": "exit code 3", "cause": "unexplained"});
 
-    #[test]
-    fn a_bad_line_is_named() {
-        let text = "{\"cluster\":1}\nnonsense\n";
-        let error = read_lines::<ObservationHeader, Observation>(text.as_bytes()).unwrap_err();
-        assert!(error.starts_with("line 2: "), "{error}");
+        let root = tempfile::tempdir().unwrap();
+        let folder = RunFolder::at(root.path());
+        for (header, line) in [
+            (r#"{"cluster":1}"#, &first),
+            (r#"{"cluster":2}"#, &json!(exit)),
+            // Without a header, the version is unknown.
+            ("damaged", &first),
+            ("damaged", &json!(exit)),
+        ] {
+            std::fs::write(folder.cluster(), format!("{header}\n{line}\n[]\n")).unwrap();
+            let (all, damage) = Observation::read_all(&folder).present().unwrap();
+            assert_eq!(all, std::slice::from_ref(&exit), "{header} {line}");
+            assert!(damage.has_damaged_lines(), "the last line is no observation");
+        }
     }
 }

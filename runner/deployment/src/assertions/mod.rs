@@ -13,7 +13,7 @@ mod tail;
 pub use library::{LIBRARY, LibraryWatch};
 pub use tail::{LINE_LIMIT_BYTES, Tail};
 
-use super::StartSettings;
+use super::Settings;
 use super::launcher::assertion_file;
 use faults::disk::Confined;
 use history::NodeId;
@@ -35,10 +35,7 @@ pub(crate) const STOP_FAULTS: &str = "stop-faults";
 pub const GAP_KEY: &str = "harness_gap";
 
 /// Returns the name of each node or container that will be started, its node, and the file to which its SDK writes.
-pub fn writers(
-    settings: &StartSettings,
-    folder: &RunFolder,
-) -> Vec<(String, Option<NodeId>, PathBuf)> {
+pub fn writers(settings: &Settings, folder: &RunFolder) -> Vec<(String, Option<NodeId>, PathBuf)> {
     let system = &*settings.system;
     let Some(project) = &system.profile().nodes.containers else {
         let nodes = settings.nodes.iter();

@@ -15,7 +15,7 @@ use crate::assertions::{self, STOP_FAULTS};
 use crate::launcher::{DiskSet, OnWait};
 use crate::supervisor::Supervisor;
 use crate::traffic::{self, Helper, Role, Traffic, Uplinks};
-use crate::{DeployError, StartSettings};
+use crate::{DeployError, Settings};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
@@ -41,7 +41,7 @@ pub(super) struct Created {
 /// What all steps work from.
 struct Setup<'a> {
     project: &'a Project,
-    settings: &'a StartSettings,
+    settings: &'a Settings,
     folder: RunFolder,
     owner: Owner,
     layout: Layout,
@@ -53,7 +53,7 @@ struct Setup<'a> {
 pub(super) fn create(
     project: &Project,
     supervisor: Supervisor,
-    settings: &StartSettings,
+    settings: &Settings,
     hook_limit: Duration,
     on_wait: OnWait<'_>,
 ) -> Result<Created, Failure> {

@@ -8,7 +8,7 @@ use crate::launcher::{
     ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
     ReadyCheck, Step,
 };
-use crate::{DeployError, HostRecord, NodeProcess, StartSettings};
+use crate::{DeployError, HostRecord, NodeProcess, Settings};
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::netns::Namespaces;
@@ -34,11 +34,7 @@ pub(super) struct HostLauncher {
 }
 
 impl HostLauncher {
-    pub(super) fn new(
-        fleet: Arc<Fleet>,
-        network: Arc<PacketNetwork>,
-        settings: &StartSettings,
-    ) -> Self {
+    pub(super) fn new(fleet: Arc<Fleet>, network: Arc<PacketNetwork>, settings: &Settings) -> Self {
         Self { fleet, network, has_disks: settings.has_disks }
     }
 

@@ -48,7 +48,7 @@ pub use survey::survey;
 
 use super::launcher::{FileKind, OnWait};
 use super::traffic;
-use super::{Clock, DeployError, Deployment, StartSettings};
+use super::{Clock, DeployError, Deployment, Settings};
 use faults::packets::{Layout, PacketNetwork};
 use fleet::Fleet;
 use launcher::HostLauncher;
@@ -63,7 +63,7 @@ use systems::Addressing;
 /// If the start fails, this fetches the nodes' files and leaves the hosts.
 pub(super) fn start(
     setup: &HostSetup,
-    settings: StartSettings,
+    settings: Settings,
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
@@ -105,7 +105,7 @@ fn failure_with_host(fleet: &Fleet, error: DeployError) -> Failure {
 }
 
 /// Joins all machines by one packet network, and lets the agents prepare for their nodes.
-fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwork>, Failure> {
+fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, Failure> {
     let failed = |error: &dyn std::fmt::Display| {
         Failure::environment(format!("the network between the hosts cannot start: {error}"))
     };
@@ -153,7 +153,7 @@ fn wildcard_address(ports: &[SocketAddr]) -> Result<IpAddr, Failure> {
 fn deploy_on_agents(
     fleet: &Arc<Fleet>,
     layout: &Layout,
-    settings: &StartSettings,
+    settings: &Settings,
 ) -> Result<(), Failure> {
     let has_disks = settings.has_disks;
     let secrets = settings.system.secrets_for_hosts(&settings.typed_secrets);

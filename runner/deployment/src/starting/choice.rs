@@ -4,7 +4,7 @@ use super::OnWait;
 use crate::launcher::LocalLauncher;
 use crate::settings::HostSetup;
 use crate::supervisor::{Mounts, Supervisor};
-use crate::{Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic};
+use crate::{Clock, DeployError, Deployment, Settings, containers, hosts, traffic};
 use records::values::exit::Failure;
 use systems::System;
 
@@ -14,7 +14,7 @@ pub fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<Mounts> 
     hosts.is_none().then_some(if has_containers { Mounts::Shared } else { Mounts::Deferred })
 }
 
-impl StartSettings {
+impl Settings {
     /// Returns whether the launcher notes when each part of a node's log was written.
     pub fn has_stamped_logs(&self) -> bool {
         self.hosts.is_some()
@@ -22,27 +22,17 @@ impl StartSettings {
 }
 
 impl Deployment {
-    /// Starts the proxies and nodes, and returns once every node is ready. Blocks for up to
-    /// [`READY_LIMIT`](super::READY_LIMIT), so it must not be called on an async runtime.
+    /// Starts the network and the nodes, and returns once every node is ready. It blocks, so it must not be called on an
+    /// async runtime. `on_wait` learns what it is waiting for.
     ///
     /// # Errors
     /// Something cannot be started. Everything that had been started is killed.
     pub fn start(
         supervisor: Supervisor,
-        settings: impl Into<Settings>,
-        clock: Clock,
-    ) -> Result<Self, DeployError> {
-        Self::start_processes(supervisor, settings.into().into(), clock, &drop)
-    }
-
-    /// Like [`start`](Self::start), also for containers and hosts, and reports what it is waiting for.
-    pub fn start_reporting(
-        supervisor: Supervisor,
-        settings: impl Into<StartSettings>,
+        settings: Settings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, Failure> {
-        let settings = settings.into();
         if let Some(setup) = settings.hosts.clone() {
             return hosts::start(&setup, settings, clock, on_wait);
         }
@@ -56,13 +46,13 @@ impl Deployment {
     /// namespace.
     fn start_processes(
         supervisor: Supervisor,
-        settings: StartSettings,
+        settings: Settings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, DeployError> {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
-            let StartSettings { system, nodes, .. } = settings;
+            let Settings { system, nodes, .. } = settings;
 
             let first_host = match (traffic.namespaces(), nodes.keys().next()) {
                 (Some(namespaces), Some(node)) => namespaces.handle(*node),

@@ -29,7 +29,7 @@ pub(super) use snapshot_interval::SnapshotIntervals;
 use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
-use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
+use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, Settings};
 use faults::disk::{StateCommand, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -50,10 +50,10 @@ impl Deployment {
     /// Starts all nodes with the launcher and the traffic that `create` returns, and waits until
     /// every node is ready.
     pub fn launch(
-        settings: StartSettings,
+        settings: Settings,
         clock: Clock,
         on_wait: OnWait<'_>,
-        create: impl FnOnce(&StartSettings, Running) -> Result<Parts, DeployError>,
+        create: impl FnOnce(&Settings, Running) -> Result<Parts, DeployError>,
     ) -> Result<Self, DeployError> {
         let inner = Inner::new(settings, clock, create)?;
         inner.prepare(on_wait)?;
@@ -68,9 +68,9 @@ impl Inner {
     /// `create` receives a function that lists the running nodes. Each exit is recorded in the process log, and
     /// removes the node's address from the traffic.
     pub(super) fn new<E>(
-        settings: StartSettings,
+        settings: Settings,
         clock: Clock,
-        create: impl FnOnce(&StartSettings, Running) -> Result<Parts, E>,
+        create: impl FnOnce(&Settings, Running) -> Result<Parts, E>,
     ) -> Result<Self, E> {
         let process_log = Arc::new(Mutex::new(ProcessLog::new(settings.node.token.clone(), clock)));
         let log_for_traffic = Arc::clone(&process_log);

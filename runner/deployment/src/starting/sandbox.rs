@@ -8,7 +8,7 @@ use crate::launcher::{ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSign
 use crate::supervisor::Supervisor;
 use crate::supervisor::confinement::{Confinement, SIGNAL_BASE};
 use crate::traffic::{self, Traffic};
-use crate::{Deployment, KILL_LIMIT, NodeProcess, StartSettings, logs};
+use crate::{Deployment, KILL_LIMIT, NodeProcess, Settings, logs};
 use faults::PowerStep;
 use faults::disk::Confined;
 use faults::disk::{StateCommand, StateReply, WatchCommand};
@@ -69,12 +69,8 @@ impl Sandbox {
         if let Some(why) = obstacle(&live) {
             return Err(Error::other(why));
         }
-        let mut settings = StartSettings {
-            calls: None,
-            capture: None,
-            slow_node: None,
-            ..live.inner.settings.clone()
-        };
+        let mut settings =
+            Settings { calls: None, capture: None, slow_node: None, ..live.inner.settings.clone() };
         settings.nodes.values_mut().for_each(|paths| paths.log = folder.log.path());
         let traffic = traffic::start(&settings, Box::new(BTreeMap::new)).map_err(Error::other)?;
         let supervisor = Supervisor::start_own(is_embedded, None).map_err(Error::other)?;

@@ -18,7 +18,7 @@
 //! - The supervisor starts with an exec and not as a plain fork, so it can be started while the
 //!   threads of an async runtime exist.
 //!
-//! [`Supervisor::start_with_disks`] makes the supervisor enter its own mount namespace first. Mounts in
+//! With simulated disks, the supervisor first enters its own mount namespace. Mounts in
 //! it are invisible to other processes, and the namespace ends with its last process. The supervisor
 //! then starts `harness disk` in this namespace, and the harness talks to that process directly. If
 //! the disk process ends, the run ends too, because the nodes would otherwise fail through no fault
@@ -237,15 +237,6 @@ impl Supervisor {
     /// The process or its socket cannot be created.
     pub fn start(executable: &Path) -> Result<Self, SupervisorError> {
         Self::start_process(executable, PROGRAM_NAME, None)
-    }
-
-    /// Like [`start`](Self::start), but in a new mount namespace and with a process that serves the
-    /// nodes' disks.
-    ///
-    /// # Errors
-    /// As for [`start`](Self::start), and if this machine does not allow such namespaces.
-    pub fn start_with_disks(executable: &Path) -> Result<Self, SupervisorError> {
-        Self::start_process(executable, PROGRAM_NAME, Some(Mounts::Private))
     }
 
     /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`. It masks

@@ -1,22 +1,19 @@
 //! Assigns fixed addresses to nodes that have one address for all peers, and lets the hub identify
 //! the node that opened a connection.
 //!
-//! - *Shared*: all nodes run in this machine's network, each on its own loopback address. Peers
-//!   use another address, on which the hub listens. The caller is found by searching processes
-//!   ([`CallerFinder`]).
-//! - *Isolated*: each node runs in its own network namespace, in which the hub has sockets too.
-//!   The namespace identifies the caller. Only the released interface of the library uses this mode.
+//! All nodes run in this machine's network, each on its own loopback address. Peers use another address, on which the
+//! hub listens. The caller is found by searching processes ([`CallerFinder`]).
 //!
 //! Nothing is stored on disk. The addresses are free again when the [`FixedNetwork`] and the node's
 //! processes have ended.
 
 use super::Traffic;
 use super::callers::{CallerFinder, Running};
-use super::forwarders::{ForwardTarget, Forwarders, inside};
+use super::forwarders::{ForwardTarget, Forwarders};
 use super::proxies::Proxies;
 use crate::error::DeployError;
-use crate::settings::StartSettings;
-use faults::netns::{self, Namespaces};
+use crate::settings::Settings;
+use faults::netns;
 use faults::proxy::{AddressBlock, Callers};
 use faults::{Messages, Network};
 use history::NodeId;
@@ -36,47 +33,20 @@ const CALL_LIMIT: Duration = Duration::from_millis(50);
 pub struct FixedNetwork {
     /// This field is declared first, so that the proxies end before their addresses are given up.
     pub proxies: Proxies,
-    mode: NetworkMode,
+    /// Reserves the addresses of the nodes until it is dropped.
+    _block: AddressBlock,
+    finder: Arc<CallerFinder>,
     forwarders: Forwarders,
     addresses: BTreeMap<NodeId, FixedAddresses>,
 }
 
-/// The kind of network that the nodes run in.
-enum NetworkMode {
-    /// Each node has its own network namespace.
-    Isolated(Arc<Namespaces>),
-    /// All nodes share this machine's network. The block reserves their addresses until it is
-    /// dropped.
-    Shared { _block: AddressBlock, finder: Arc<CallerFinder> },
-}
-
 impl FixedNetwork {
-    /// Gives each node fixed addresses in its own network namespace. `peers` are the ports for peers of
-    /// all nodes.
-    pub(super) fn isolated(
-        nodes: &[NodeId],
-        peers: &[u16],
-        settings: &StartSettings,
-    ) -> Result<Self, DeployError> {
-        let namespaces =
-            Namespaces::start(nodes).map_err(|e| DeployError::Namespaces(e.to_string()));
-        let namespaces = Arc::new(namespaces?);
-        let hub = faults::Proxies::start_within(&namespaces, peers)
-            .map_err(|e| DeployError::Hub(e.to_string()))?;
-        let addresses = numbered(nodes, &settings.system.profile().nodes);
-        let probe = |node, to| ForwardTarget::on_loopback(to, inside(&namespaces, node));
-        let forwarders = Forwarders::open(Vec::new(), &addresses, probe)
-            .map_err(|error| DeployError::Namespaces(error.to_string()))?;
-        let proxies = Proxies::new(hub, nodes, settings)?;
-        Ok(Self { proxies, mode: NetworkMode::Isolated(namespaces), forwarders, addresses })
-    }
-
     /// Gives each node loopback addresses in this machine's network, and starts the proxies and the ports for probes.
     /// `node_processes` lists the processes among which the caller of a connection is searched.
-    pub(super) fn shared(
+    pub(super) fn start(
         nodes: &[NodeId],
         peer_ports: &[u16],
-        settings: &StartSettings,
+        settings: &Settings,
         node_processes: Running,
     ) -> Result<Self, DeployError> {
         let refused = |error: io::Error| DeployError::Shared(error.to_string());
@@ -102,8 +72,7 @@ impl FixedNetwork {
         let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
         let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;
         let proxies = Proxies::new(hub, nodes, settings)?;
-        let mode = NetworkMode::Shared { _block: block, finder };
-        Ok(Self { proxies, mode, forwarders, addresses })
+        Ok(Self { proxies, _block: block, finder, forwarders, addresses })
     }
 }
 
@@ -140,11 +109,8 @@ impl Traffic for FixedNetwork {
         self.addresses.get(&node).copied()
     }
 
-    fn is_listening(&self, node: NodeId, at: SocketAddr) -> bool {
-        match &self.mode {
-            NetworkMode::Isolated(namespaces) => namespaces.is_listening(node, at.port()),
-            NetworkMode::Shared { .. } => TcpStream::connect_timeout(&at, CALL_LIMIT).is_ok(),
-        }
+    fn is_listening(&self, _node: NodeId, at: SocketAddr) -> bool {
+        TcpStream::connect_timeout(&at, CALL_LIMIT).is_ok()
     }
 
     /// A node that listens on all addresses conflicts with the proxies, which use the same ports.
@@ -158,18 +124,8 @@ impl Traffic for FixedNetwork {
         })
     }
 
-    fn namespaces(&self) -> Option<&Namespaces> {
-        match &self.mode {
-            NetworkMode::Isolated(namespaces) => Some(namespaces),
-            NetworkMode::Shared { .. } => None,
-        }
-    }
-
     fn callers(&self) -> Option<CallerStats> {
-        match &self.mode {
-            NetworkMode::Isolated(_) => None,
-            NetworkMode::Shared { finder, .. } => Some(finder.found()),
-        }
+        Some(self.finder.found())
     }
 }
 

@@ -9,7 +9,7 @@ use super::forwarders::Forwarders;
 use super::packets::{AskListening, PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
 use crate::error::DeployError;
-use crate::settings::StartSettings;
+use crate::settings::Settings;
 use faults::netns::Namespaces;
 use faults::packets::{PROBES, PacketNetwork};
 use faults::{Heal, Link, NetworkPlan};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use systems::{Addressing, Profile};
 
 /// Returns the rules that hold in the packet network for the whole run.
-pub(crate) fn base_rules(settings: &StartSettings) -> NetworkPlan {
+pub(crate) fn base_rules(settings: &Settings) -> NetworkPlan {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     if settings.system.profile().nodes.addressing != Addressing::Pairs {
         return base_plan(&nodes, settings);
@@ -34,7 +34,7 @@ pub(crate) fn base_rules(settings: &StartSettings) -> NetworkPlan {
 /// asks the agent of a node whether a port is open.
 pub(crate) fn start(
     network: Arc<PacketNetwork>,
-    settings: &StartSettings,
+    settings: &Settings,
     is_listening: AskListening,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();

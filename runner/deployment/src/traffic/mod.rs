@@ -31,7 +31,7 @@ pub use packets::outside_advice;
 pub use proxies::Proxies;
 
 use super::error::DeployError;
-use super::settings::StartSettings;
+use super::settings::Settings;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::PacketNetwork;
 use faults::{Messages, Network};
@@ -109,20 +109,18 @@ pub trait Traffic: Any + Send + Sync {
 
 /// Starts the kind of network that the system and the settings require.
 pub(super) fn start(
-    settings: &StartSettings,
+    settings: &Settings,
     running: Running,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     let addressing = &settings.system.profile().nodes.addressing;
-    let StartSettings { shared_network, relays, slow_node, .. } = settings;
+    let Settings { shared_network, relays, slow_node, .. } = settings;
     tracing::debug!(?addressing, shared_network, relays, ?slow_node, "starting the network");
     let Addressing::OneAddress { peers, .. } = addressing else {
         return Ok(Arc::new(Proxies::for_pairs(&nodes, settings)?));
     };
     Ok(if *shared_network {
-        Arc::new(FixedNetwork::shared(&nodes, peers, settings, running)?)
-    } else if settings.has_proxies_in_namespaces {
-        Arc::new(FixedNetwork::isolated(&nodes, peers, settings)?)
+        Arc::new(FixedNetwork::start(&nodes, peers, settings, running)?)
     } else {
         Arc::new(packets::PacketTraffic::start(&nodes, settings)?)
     })

@@ -10,7 +10,7 @@ use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::proxies::{Proxies, base_plan};
 use crate::error::DeployError;
 use crate::launcher::create_machines;
-use crate::settings::StartSettings;
+use crate::settings::Settings;
 use faults::disk::Confined;
 use faults::message::Relays;
 use faults::netns::{NamespaceHandle, Namespaces};
@@ -53,7 +53,7 @@ pub(super) struct PacketTraffic {
 
 impl PacketTraffic {
     /// Starts the network.
-    pub(super) fn start(nodes: &[NodeId], settings: &StartSettings) -> Result<Self, DeployError> {
+    pub(super) fn start(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
         let network = PacketNetwork::start(nodes, base_plan(nodes, settings))
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
         create_machines(network.namespaces(), &*settings.system, &settings.nodes);
@@ -86,7 +86,7 @@ impl PacketTraffic {
         network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,
         hosts: &[NodeId],
-        settings: &StartSettings,
+        settings: &Settings,
     ) -> Result<Self, DeployError> {
         let failed = |error: &dyn std::fmt::Display| DeployError::Namespaces(error.to_string());
         if let Some(path) = &settings.capture {

@@ -4,7 +4,7 @@
 
 use super::Traffic;
 use crate::error::DeployError;
-use crate::settings::StartSettings;
+use crate::settings::Settings;
 use faults::message::Relays;
 use faults::netns::Namespaces;
 use faults::packets::PacketNetwork;
@@ -21,7 +21,7 @@ const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);
 
 /// The proxies of a deployment.
 pub struct Proxies {
-    pub(crate) hub: faults::Proxies,
+    pub hub: faults::Proxies,
     /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
     pub(crate) relays: Option<Relays>,
@@ -33,10 +33,7 @@ pub struct Proxies {
 
 impl Proxies {
     /// Starts proxies for nodes that are given a separate address for each peer.
-    pub(super) fn for_pairs(
-        nodes: &[NodeId],
-        settings: &StartSettings,
-    ) -> Result<Self, DeployError> {
+    pub(super) fn for_pairs(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
         let hub =
             faults::Proxies::start(nodes).map_err(|error| DeployError::Hub(error.to_string()))?;
         Self::new(hub, nodes, settings)
@@ -46,7 +43,7 @@ impl Proxies {
     pub(super) fn new(
         hub: faults::Proxies,
         nodes: &[NodeId],
-        settings: &StartSettings,
+        settings: &Settings,
     ) -> Result<Self, DeployError> {
         Self::on(hub, None, nodes, settings)
     }
@@ -56,7 +53,7 @@ impl Proxies {
         hub: faults::Proxies,
         host: Option<(&Namespaces, NodeId)>,
         nodes: &[NodeId],
-        settings: &StartSettings,
+        settings: &Settings,
     ) -> Result<Self, DeployError> {
         if settings.slow_node.is_some() {
             slow_down(&hub, base_plan(nodes, settings))?;
@@ -102,7 +99,7 @@ impl Traffic for Proxies {
 }
 
 /// Returns the rules that hold for the whole run.
-pub(super) fn base_plan(nodes: &[NodeId], settings: &StartSettings) -> NetworkPlan {
+pub(super) fn base_plan(nodes: &[NodeId], settings: &Settings) -> NetworkPlan {
     let slow = |node| NetworkPlan::slow_node(node, nodes, SLOW_NODE_LATENCY);
     settings.slow_node.map(slow).unwrap_or_default()
 }

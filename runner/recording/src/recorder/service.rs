@@ -5,10 +5,7 @@ use records::writers::{self, Writers};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// How long a node must have been the only one to accept writes before it is taken for the leader, in nanoseconds.
-const SOLE_WRITER_NANOS: u64 = 1_000_000_000;
-
-/// When the latest operations of each outcome were invoked, for each node that answered them.
+/// When the latest successful operations were invoked, for each node that answered them.
 #[derive(Clone, Debug, Default)]
 pub struct Service {
     /// The functions that change nothing.
@@ -24,7 +21,6 @@ pub struct Service {
 struct LatestOperations {
     ok_read: Option<Nanos>,
     ok_write: Option<Nanos>,
-    failed_write: Option<Nanos>,
 }
 
 impl Service {
@@ -48,9 +44,8 @@ impl Service {
         let raise = |time: &mut Option<Nanos>| *time = (*time).max(Some(invoked));
         match (is_write, kind) {
             (true, Kind::Ok) => raise(&mut latest.ok_write),
-            (true, _) => raise(&mut latest.failed_write),
             (false, Kind::Ok) => raise(&mut latest.ok_read),
-            (false, _) => {}
+            _ => {}
         }
     }
 
@@ -75,20 +70,6 @@ impl Service {
     /// Returns which nodes have acknowledged the writes.
     pub fn writers(&self) -> Writers {
         self.writers
-    }
-
-    /// Returns the node that has lately accepted writes while another turned them down, if there is one.
-    #[deprecated(note = "finds no node while the clients pause")]
-    pub fn sole_writer(&self, now: Nanos) -> Option<NodeId> {
-        let since = Some(Nanos(now.0.saturating_sub(SOLE_WRITER_NANOS)));
-        let writers = self.known_nodes().filter(|(_, latest)| latest.ok_write > since);
-        let [(writer, _)] = Vec::from_iter(writers)[..] else { return None };
-        let mut others = self.known_nodes().filter(|(node, _)| *node != writer);
-        others.any(|(_, latest)| latest.failed_write > since).then_some(writer)
-    }
-
-    fn known_nodes(&self) -> impl Iterator<Item = (NodeId, &LatestOperations)> {
-        self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)))
     }
 }
 

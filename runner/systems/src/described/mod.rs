@@ -40,6 +40,7 @@ mod values;
 mod variant;
 
 pub use super::clients::ClientKind;
+pub(crate) use client::protocol::quoted;
 pub use file::client::ClientKey;
 pub use file::lifecycle::is_variable_name;
 pub use file::workloads::{DEFAULT_WORKLOADS, missing_operation};

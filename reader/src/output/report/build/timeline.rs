@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn without_a_probe_a_node_is_up_from_each_start_to_its_exit() {
         let seen = |(at, node, what): (u64, &str, &str)| {
-            let observation = json!({"time": at * 1_000, "type": what, "node": node, "status": "", "cause": "fault"});
+            let observation = json!({"time": at * 1_000, "type": what, "node": node, "status": {"other": ""}, "cause": "fault"});
             serde_json::from_value::<Observation>(observation).unwrap()
         };
         let observations = [

@@ -4,7 +4,6 @@ use super::*;
 use crate::verdicts::evidence::FurtherRecords;
 use history::{Header, History, Order};
 use records::limits::LimitNote;
-use records::released;
 
 fn at(seconds: u64) -> Nanos {
     Nanos(seconds * 1_000_000_000)
@@ -21,8 +20,9 @@ fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
 /// Returns an exit of n1 at 5 s.
 fn exit(cause: ExitCause, text: &str) -> Observation {
     let log = vec![text.to_owned()];
-    let what = released::Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
-    Observation { time: at(5), what: what.into() }
+    let status = RecordedStatus::Other(text.to_owned());
+    let what = Observed::Exit { node: NodeId(1), status, cause, asks_restart: false, log };
+    Observation { time: at(5), what }
 }
 
 /// Returns a fault of n1 that takes effect at 6 s.

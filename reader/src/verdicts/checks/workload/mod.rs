@@ -346,7 +346,7 @@ fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_
         check.message = format!("{}, but the last line was not judged", check.message);
         check.hints.push("if that line is complete, end it with a newline".to_owned());
     } else if let Some(nothing) =
-        workloads::why_nothing_observed_with(&workload.properties(), facts.history)
+        workloads::why_nothing_observed(&workload.properties(), facts.history)
     {
         check.verdict = Verdict::Unknown;
         check.message = nothing;

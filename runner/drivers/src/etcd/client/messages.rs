@@ -1,4 +1,4 @@
-//! The messages that `objects` needs beyond those of `api`, which are released and cannot get further fields.
+//! The messages that `objects` needs beyond those of `api`. Their keys and values are decoded as text.
 
 use super::super::api::{Compare, RangeRequest};
 use prost::Message;

@@ -184,12 +184,8 @@ impl ChildClient {
     /// Creates a finding that says what the client did, with its last line on standard error and
     /// the request.
     fn finding(&self, what: String, stderr_lines: Vec<String>, asked: Option<&str>) -> Finding {
-        let mut text = what.clone();
-        if let Some(last) = stderr_lines.last() {
-            text.push_str(&format!(", and said last {} to standard error", quoted(last.trim())));
-        }
-        let text = records::released::finding_text(&text, asked.map(quoted).as_deref());
-        Finding { node: self.pinned.or(self.answered), what, text, stderr_lines, is_late: false }
+        let node = self.pinned.or(self.answered);
+        Finding { node, what, request: asked.map(quoted), stderr_lines, is_late: false }
     }
 
     /// Sends an operation to the process, as often as the repeater says.

@@ -234,7 +234,7 @@ fn shortened(error: &str) -> String {
 }
 
 /// Quotes a line for an error message. Control characters are escaped, and a long line is cut off.
-pub(in crate::described) fn quoted(line: &str) -> String {
+pub(crate) fn quoted(line: &str) -> String {
     let line = masked(line);
     let mut text = String::new();
     for c in line.chars().take(QUOTE_LIMIT) {

@@ -24,7 +24,7 @@ struct Notes {
 
 impl ClientNotes for Notes {
     fn finding(&self, finding: Finding) {
-        self.findings.lock().push(finding.text);
+        self.findings.lock().push(finding.to_string());
     }
 
     fn answered(&self) {

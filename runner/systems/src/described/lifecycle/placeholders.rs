@@ -130,9 +130,9 @@ impl Lifecycle {
         unset
     }
 
-    /// Returns a warning for each text that means something else than it seems to. Released files may rely on that.
+    /// Returns a warning for each text that means something else than it seems to.
     pub(in super::super) fn misleading_texts(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.formerly_plain_texts());
+        let mut warnings = Vec::new();
         for file in self.description.kinds.iter().flat_map(|kind| &kind.files) {
             if let Some(number) = template::line_with_unrepeated_text(&file.text) {
                 warnings.push(format!(
@@ -142,23 +142,6 @@ impl Lifecycle {
             }
         }
         warnings
-    }
-
-    /// Names the placeholders in `environment` that the nodes of this file got as plain text up to version 0.7.0.
-    fn formerly_plain_texts(&self) -> Option<String> {
-        if self.has_folders || self.project.is_some() {
-            return None;
-        }
-        let mut found = Vec::new();
-        for (variable, value) in &self.description.main().environment {
-            if let Some(text) = ambiguous_placeholder(value) {
-                found.push(format!("`{text}` in `environment.{variable}`"));
-            }
-        }
-        (!found.is_empty()).then(|| format!(
-            "the harness fills in {}, which version 0.7.0 left as written; if the server needs the braces, set the variable in `start`, as in `start = \"NAME='…' server\"`",
-            found.join(" and ")
-        ))
     }
 
     /// Checks that each command has the placeholders of the `environment` variables that it reads.
@@ -253,22 +236,6 @@ impl Lifecycle {
     }
 }
 
-/// Returns the first placeholder in a value that may be meant for the server, as in the pattern of a log file's name.
-/// No server has `{here}` or lists of nodes, and a value that is one placeholder of a node was always filled in.
-fn ambiguous_placeholder(value: &str) -> Option<String> {
-    let of_node = Names { scope: Scope::Node, variables: &[], kinds: &[] };
-    if template::is_placeholder(value) && of_node.lacking(value).is_none() {
-        return None;
-    }
-    template::pieces(value).into_iter().find_map(|piece| match piece {
-        Piece::Name(name) if name != "here" && template::is_built_in(name) => {
-            Some(format!("{{{name}}}"))
-        }
-        Piece::Doubled(name) => Some(format!("{{{{{name}}}}}")),
-        _ => None,
-    })
-}
-
 /// Returns the path of the file that a placeholder names, below the folder of a node or of the clients.
 fn path_of(placeholder: &str) -> PathBuf {
     format!("certificates/{placeholder}.pem").into()
@@ -295,16 +262,6 @@ mod tests {
     #[test]
     fn a_text_that_keeps_a_surprising_meaning_gets_a_warning() {
         for (keys, expected) in [
-            // A placeholder that is the whole value is no surprise.
-            ("environment.ID = '{node}'", "none"),
-            ("environment.ID = '{node}:1'", "the harness fills in `{node}` in `environment.ID`, "),
-            ("environment.ID = '{pid}'", "the harness fills in `{pid}` in"),
-            ("environment.FORMAT = '{{level}}'", "the harness fills in `{{level}}` in"),
-            // `{all:…}` or a key such as `ready` shows that the file expects placeholders to be filled in.
-            ("environment.PEERS = '{here}/{all:{node}:1}'", "none"),
-            ("environment.ID = '{node}:1'\nready = 1", "none"),
-            // `{level}` is no placeholder.
-            ("environment.FORMAT = '{level}'", "none"),
             // The text beside the list would appear on only one of its lines.
             ("files.a = 'peer {each:{node}}'", "line 1 of `a`"),
             ("files.a = \"b:\\n- {each:{node}}:1\"", "line 2 of `a`"),

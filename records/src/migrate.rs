@@ -1,0 +1,180 @@
+//! Converts what earlier releases have stored, when it is loaded. The phrases here are theirs, and never change.
+
+use crate::plan::{Omission, OmissionCause};
+use crate::{Observation, Observed, RecordedStatus, Role};
+use nix::sys::signal::Signal;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+const SURVIVED_PANIC: &str = "a panic that its process survived";
+const TO_BE_RESTARTED: &str = ", to be restarted";
+const WHEN_ASKED: &str = "; it was asked ";
+const NO_PEER_TRAFFIC: &str = "the nodes sent each other nothing in the whole run, so no fault between them could affect them";
+
+/// Converts a line of `cluster.jsonl` in version 1, which said some facts only in phrases.
+pub(crate) fn observations(mut line: Value) -> serde_json::Result<Vec<Observation>> {
+    let time = Deserialize::deserialize(&line["time"])?;
+
+    // From 0.6.0 on, a line has this field if its other fields say less.
+    let what = match Observed::deserialize(&line["exact"]) {
+        Ok(exact) => exact,
+        Err(_) => {
+            convert_fields(&mut line);
+            Observed::deserialize(line)?
+        }
+    };
+
+    // 0.8.0 recorded a lowered rate only in a warning.
+    let is_lowered = matches!(&what, Observed::Note { text } if lowered_rate(text).is_some());
+    let lowered = is_lowered.then_some(Observed::RateLowered);
+    Ok([what].into_iter().chain(lowered).map(|what| Observation { time, what }).collect())
+}
+
+fn convert_fields(line: &mut Value) {
+    let field = |name: &str| line[name].as_str().map(str::to_owned);
+    let text = field("text").unwrap_or_default();
+
+    match (field("type").as_deref(), field("status")) {
+        (Some("status"), _) if line["role"].as_str().and_then(Role::named).is_none() => {
+            line["role"] = json!(Role::Running);
+        }
+        (Some("exit"), Some(status)) if status == SURVIVED_PANIC => {
+            line["type"] = json!("survived-panic");
+        }
+        (Some("exit"), Some(status)) => {
+            line["asks_restart"] = json!(status.ends_with(TO_BE_RESTARTED));
+            line["status"] = json!(parse_status(status.trim_end_matches(TO_BE_RESTARTED)));
+        }
+        (Some("finding"), _) => {
+            if let Some((text, request)) = text.split_once(WHEN_ASKED) {
+                line["text"] = json!(text);
+                line["request"] = json!(request);
+            }
+        }
+        (Some("note"), _) if text == NO_PEER_TRAFFIC => line["type"] = json!("no-peer-traffic"),
+        _ => {}
+    }
+}
+
+/// Returns the status that is displayed as `text`.
+fn parse_status(text: &str) -> RecordedStatus {
+    let status = match text.rsplit_once(' ') {
+        Some(("exit code", code)) => code.parse().ok().map(RecordedStatus::Code),
+        Some(("signal", signal)) => signal.parse().ok().map(RecordedStatus::Signal),
+        _ => text.parse().ok().map(|signal: Signal| RecordedStatus::Signal(signal as i32)),
+    };
+    match status {
+        Some(status) if status.to_string() == text => status,
+        _ => RecordedStatus::Other(text.to_owned()),
+    }
+}
+
+/// Reads the planned rate and the last rate from a warning of 0.8.0.
+pub fn lowered_rate(text: &str) -> Option<(u32, u32)> {
+    let (planned, rest) = text.strip_prefix("the rate was lowered from ")?.split_once(" to ")?;
+    let (last, _) = rest.split_once(' ')?;
+    Some((planned.parse().ok()?, last.parse().ok()?))
+}
+
+/// An omission in `plan.json`. Up to 0.8.0, only a sentence gave its cause.
+#[derive(Deserialize)]
+pub(crate) struct StoredOmission {
+    fault: String,
+    reason: String,
+    cause: Option<OmissionCause>,
+}
+
+impl From<StoredOmission> for Omission {
+    fn from(StoredOmission { fault, reason, cause }: StoredOmission) -> Self {
+        let cause = cause.unwrap_or_else(|| cause_in(&reason));
+        Self { fault, reason, cause }
+    }
+}
+
+fn cause_in(reason: &str) -> OmissionCause {
+    if let Some(why) = reason.strip_prefix("unavailable here, because ") {
+        OmissionCause::Unavailable(why.to_owned())
+    } else if reason.ends_with("other seeds play these") {
+        OmissionCause::LeftToOtherSeeds
+    } else if reason == "excluded by `--faults`" {
+        OmissionCause::ExcludedByFlag
+    } else {
+        OmissionCause::Unfit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ExitCause;
+    use OmissionCause::{ExcludedByFlag, LeftToOtherSeeds, Unavailable, Unfit};
+    use RecordedStatus::{Code, Other, Signal};
+    use history::NodeId;
+
+    const NODE: NodeId = NodeId(2);
+
+    fn converted(mut line: Value) -> Vec<Observed> {
+        line["time"] = json!(5);
+        observations(line).unwrap().into_iter().map(|observation| observation.what).collect()
+    }
+
+    fn exit_line(status: &str) -> Value {
+        json!({"type": "exit", "node": "n2", "status": status, "cause": "not-ready"})
+    }
+
+    #[test]
+    fn a_status_is_read_from_its_text() {
+        for (status, asks_restart, text) in [
+            (Code(3), false, "exit code 3"),
+            (Code(3), true, "exit code 3, to be restarted"),
+            (Signal(9), false, "SIGKILL"),
+            // This signal has no name.
+            (Signal(40), false, "signal 40"),
+            (Other("signal 9".to_owned()), false, "signal 9"),
+        ] {
+            let cause = ExitCause::NotReady;
+            let exit = Observed::Exit { node: NODE, status, cause, asks_restart, log: Vec::new() };
+            assert_eq!(converted(exit_line(text)), [exit]);
+        }
+    }
+
+    #[test]
+    fn facts_are_read_from_their_phrases() {
+        let note = |text| json!({"type": "note", "text": text});
+        let panic = Observed::SurvivedPanic { node: NODE, log: Vec::new() };
+        assert_eq!(converted(exit_line("a panic that its process survived")), [panic]);
+        assert_eq!(converted(note(NO_PEER_TRAFFIC)), [Observed::NoPeerTraffic]);
+
+        let lowered = converted(note("the rate was lowered from 500 to 60 operations a second"));
+        assert!(matches!(lowered[..], [Observed::Note { .. }, Observed::RateLowered]));
+
+        let request = Some("`x`".to_owned());
+        assert_eq!(
+            converted(json!({"type": "finding", "text": "it ended; it was asked `x`"})),
+            [Observed::Finding { node: None, text: "it ended".to_owned(), request }],
+        );
+    }
+
+    #[test]
+    fn the_field_exact_replaces_its_line() {
+        let text = "it wrote `; it was asked `".to_owned();
+        let exact = json!({"type": "finding", "text": text});
+        let line = json!({"type": "finding", "text": text, "exact": exact});
+        assert_eq!(converted(line), [Observed::Finding { node: None, text, request: None }]);
+    }
+
+    #[test]
+    fn only_a_plan_without_causes_is_read_by_its_sentences() {
+        for (reason, recorded, expected) in [
+            ("30s allows at most 9 classes; other seeds play these", None, LeftToOtherSeeds),
+            ("excluded by `--faults`", None, ExcludedByFlag),
+            ("unavailable here, because of FUSE", None, Unavailable("of FUSE".to_owned())),
+            ("there is only one node", None, Unfit),
+            // A recorded cause is used, whatever the sentence says.
+            ("a reworded sentence", Some("left-to-other-seeds"), LeftToOtherSeeds),
+        ] {
+            let entry = json!({"fault": "kill", "reason": reason, "cause": recorded});
+            assert_eq!(Omission::deserialize(entry).unwrap().cause, expected, "{reason}");
+        }
+    }
+}
