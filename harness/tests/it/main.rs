@@ -11,6 +11,7 @@ mod check_formats;
 mod client;
 mod command;
 mod containers;
+mod corpus;
 mod crash_states;
 mod deployment;
 mod described;

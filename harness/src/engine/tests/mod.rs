@@ -5,6 +5,7 @@ mod corruption;
 mod coverage;
 mod damage;
 mod explanations;
+mod pinned;
 mod inquiries;
 mod overload;
 mod recovery;

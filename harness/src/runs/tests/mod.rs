@@ -18,6 +18,7 @@ use store::{Bug, Code, Edit};
 
 /// How many combinations an ordinary test run draws.
 const DRAWN: u64 = 4;
+const DEFAULT_SEED: u64 = 1;
 
 /// Returns the combinations that every test run tries, each with its outcome and the rule that it needs.
 fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
@@ -195,13 +196,16 @@ fn each_rule_decides_its_combination() {
 #[test]
 #[allow(clippy::print_stdout, reason = "`--nocapture` shows the counts")]
 fn nothing_is_green_or_fixed_without_evidence() {
-    let mut random = Random::new(variable("CROSSING_SEED").unwrap_or(1), 0);
+    let seed = variable("CROSSING_SEED").unwrap_or(DEFAULT_SEED);
+    let drawn = variable("CROSSINGS").unwrap_or(DRAWN);
+    let mut random = Random::new(seed, 0);
     let mut laboratory = Laboratory::new();
     let mut counts: BTreeMap<Outcome, u64> = BTreeMap::new();
     let mut wrong = String::new();
-    for _ in 0..variable("CROSSINGS").unwrap_or(DRAWN) {
+    for _ in 0..drawn {
         let combination = Combination::draw(&mut random);
         let outcome = combination.play(&mut laboratory);
+        println!("{outcome:?} {combination:?} {:?}", std::time::SystemTime::now());
         *counts.entry(outcome).or_default() += 1;
         if matches!(outcome, Outcome::FalselyGreen | Outcome::FalselyFixed) {
             wrong += &format!("\n{outcome:?}: {combination:?}");
@@ -211,4 +215,10 @@ fn nothing_is_green_or_fixed_without_evidence() {
     drop(laboratory);
     println!("{counts:?}");
     assert!(wrong.is_empty(), "{wrong}");
+
+    // A harness that never passes anything would get this far.
+    if (seed, drawn) == (DEFAULT_SEED, DRAWN) {
+        assert_eq!(counts.get(&Outcome::RightlyGreen), Some(&1));
+        assert_eq!(counts.get(&Outcome::RightlyFixed), Some(&1));
+    }
 }
