@@ -21,14 +21,14 @@
 //! | `moments` | disk operations, log lines and connections at which a fault can strike |
 //! | `nemesis` | the player of schedules and rounds |
 //! | `environment` | the interface to the system under test |
+//! | [`migrate`] | the conversion of data that earlier releases stored |
 //! | `network`, [`packets`], [`proxy`], [`netns`], [`message`], [`disk`], [`clock`] | the mechanisms from which an environment is built |
 //!
 //! The nemesis and the mechanisms need Linux, and are in the default feature `mechanisms`. The rest is enough to read the
 //! schedules and receipts of a run.
 //!
 //! Invariants, each covered by a test:
-//! - a seed always gives the same schedule. Every class occurs early in the run, and no fault is active at the end of
-//!   the run;
+//! - a seed always gives the same rounds, and every class has a round among them;
 //! - a drawn schedule never asks for more than the system claims to survive;
 //! - a network plan takes effect on all links at once, and nothing crosses a held link afterwards;
 //! - held bytes are delivered exactly once and in order, or their connection is reset;
@@ -67,6 +67,7 @@ mod error;
 mod fault;
 mod join;
 pub mod message;
+pub mod migrate;
 mod moments;
 #[cfg(feature = "mechanisms")]
 mod nemesis;
@@ -78,7 +79,6 @@ pub mod packets;
 #[cfg(feature = "mechanisms")]
 pub mod proxy;
 mod random;
-mod released;
 mod schedule;
 mod target;
 
@@ -108,11 +108,9 @@ pub use network::shape::PartitionShape;
 #[cfg(feature = "mechanisms")]
 pub use proxy::Proxies;
 pub use random::Random;
-pub use released::root::*;
 pub use schedule::Schedule;
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;
-pub use schedule::legacy::fixed::schedule;
 pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
 pub use schedule::rounds::{Round, RoundOptions};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 /// A small form of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum SmallForm {
     /// A `kill` that asks its nodes to stop. It tests no crash.
     OrderlyStop,

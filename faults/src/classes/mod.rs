@@ -15,8 +15,7 @@
 //! disks and clocks only through [`crate::Environment`].
 //!
 //! The options of an entry and the evidence of a receipt are JSON, whose keys belong to the class. Other code uses typed
-//! functions of the class, such as [`Upgrade::is_downgrade`]. Each touches only its own key, so that it also works on the
-//! files of other releases.
+//! functions of the class, such as [`Upgrade::is_downgrade`]. Each touches only its own key.
 
 mod disks;
 mod forms;

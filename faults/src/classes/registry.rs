@@ -2,7 +2,6 @@
 
 use super::{ALL, OwnClasses};
 use crate::fault::{Capability, Fault};
-pub use crate::released::registry::*;
 
 /// Returns all built-in fault classes, in the order in which they are listed.
 #[must_use]

@@ -41,8 +41,6 @@ mod tracer;
 mod vdso;
 
 #[cfg(feature = "mechanisms")]
-pub use crate::released::clock::*;
-#[cfg(feature = "mechanisms")]
 pub use node::{NodeClock, process_tree};
 #[cfg(feature = "mechanisms")]
 pub(crate) use probe::probe;

@@ -6,7 +6,6 @@ use std::fmt;
 /// Something that a disk did, and that ext4 on a large device would not have done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Limitation {
     /// The disk was full without a fault.
     NoSpace,

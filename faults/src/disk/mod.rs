@@ -39,7 +39,6 @@ mod states;
 
 use crate::error::TryFuture;
 use crate::moments::Moment;
-pub use crate::released::disk::*;
 pub use confined::Confined;
 use history::NodeId;
 pub use limitation::Limitation;
@@ -191,7 +190,6 @@ pub struct TruncatedFile {
 
 /// A command about moments. A disk counts them from its first such command on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum WatchCommand {
     /// Change nothing.
     Report,
@@ -216,7 +214,6 @@ pub enum WatchCommand {
 /// A kind of operation that changes a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum OperationKind {
     /// The sync of a file or a directory.
     Sync,
@@ -228,7 +225,6 @@ pub enum OperationKind {
 
 /// The reply to a [`WatchCommand`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Sightings {
     /// How often each moment came since the last reply.
     pub seen: BTreeMap<Moment, u64>,
@@ -247,7 +243,6 @@ pub struct Sightings {
 
 /// A command about crash states.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum StateCommand {
     /// Take snapshots from now on. The number is a seed.
     Start(u64),
@@ -280,7 +275,6 @@ pub enum StateCommand {
 
 /// The reply to a [`StateCommand`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum StateReply {
     /// There is no such snapshot or state, or the command has no result.
     #[default]

@@ -7,7 +7,6 @@
 //! In a process with several threads, only root can enter a mount namespace.
 
 use super::listener;
-pub use crate::released::namespace::*;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;

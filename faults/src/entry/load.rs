@@ -11,7 +11,6 @@ const MOST_COLD_KEYS: u16 = 30_000;
 /// Which operations the clients prefer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum LoadMix {
     /// The workload's own mix.
     #[default]
@@ -29,7 +28,6 @@ pub enum LoadMix {
 /// The factors for the workload's own weights of operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct LoadWeights {
     /// The factor for reads. Clients that only read ignore it.
     pub read: u8,
@@ -50,7 +48,6 @@ impl Default for LoadWeights {
 /// A change of the clients' work: the option `load` of an entry. The default changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct LoadChange {
     /// The factor for the rate of operations.
     pub speedup: NonZeroU8,

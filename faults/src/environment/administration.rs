@@ -112,10 +112,8 @@ pub trait Administration: Send + Sync {
     fn admit(&self, node: NodeId) -> TryFuture<'_, Members>;
 
     /// Returns how often a membership change for these nodes has failed because the cluster did not complete it in
-    /// time. `None` if the environment does not count that.
-    fn timed_out_changes(&self, _nodes: &[NodeId]) -> Option<usize> {
-        None
-    }
+    /// time.
+    fn timed_out_changes(&self, nodes: &[NodeId]) -> usize;
 
     /// Asks the leader to transfer its leadership to the node.
     fn transfer(&self, to: NodeId) -> TryFuture<'_, Handover>;

@@ -16,7 +16,6 @@ pub trait Backups: Send + Sync {
 /// How a backup is taken and restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum BackupMode {
     /// The state is copied once.
     Copy,
@@ -30,7 +29,6 @@ pub enum BackupMode {
 /// The result of one backup and its restore. The evidence of the fault `restore` lists them under `backups`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum RestoreOutcome {
     /// No backup was completed, for instance because the cluster was down.
     NotTaken {

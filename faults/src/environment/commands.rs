@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 /// The purpose of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum CommandStep {
     /// Begins the fault.
     Inject,
@@ -42,7 +41,6 @@ impl CommandStep {
 
 /// A request to run one command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CommandCall {
     /// The name of the class.
     pub class: String,

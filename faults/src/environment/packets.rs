@@ -7,7 +7,6 @@ use std::time::Duration;
 
 /// What happens to the packets that chance picks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Disturbance {
     /// The packet never arrives.
     Lose,
@@ -23,7 +22,6 @@ pub enum Disturbance {
 
 /// What a disturbance did on one link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PacketCounts {
     /// The packets that were sent over the link.
     pub sent: u64,

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// A step in the power loss of a machine. The steps come in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum PowerStep {
     /// Nothing leaves or reaches the machine any more. Its processes are killed next.
     Off,
@@ -17,7 +16,6 @@ pub enum PowerStep {
 /// One way in which a power loss differs from a kill, apart from the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum PowerEffect {
     /// Peers and clients hear nothing while the machine is off.
     Silence,

@@ -10,7 +10,7 @@ use crate::network::link::{Heal, Link};
 use crate::network::shape::PartitionShape;
 use crate::target::Target;
 use history::{Nanos, NodeId};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ const FAILOVER: &str = "failover_ms";
 /// Why a fault does not count as effective. Code decides by the cause, and never by [`Receipt::reason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Cause {
     /// A network fault was in place, and found no traffic to act on.
     NoTraffic,
@@ -49,7 +48,6 @@ impl Cause {
 
 /// The moment at which a fault struck.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Strike {
     /// The node that reached the moment.
     pub node: NodeId,
@@ -77,6 +75,8 @@ impl Strike {
 
 /// The outcome of one entry of a schedule.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+// The derived code becomes inherent functions, so that the reader below can convert what it has read.
+#[serde(remote = "Self")]
 pub struct Receipt {
     /// The id of the entry. It also connects the start event and the end event in the history.
     pub id: u64,
@@ -84,7 +84,7 @@ pub struct Receipt {
     pub fault: String,
     /// The requested target.
     pub target: Target,
-    /// When the injection was planned. Receipts of earlier versions do not have this field.
+    /// When the injection was planned, if that was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<Trigger>,
     /// How the network was partitioned, for faults that partition it.
@@ -122,6 +122,20 @@ pub struct Receipt {
     pub reason: String,
 }
 
+impl Serialize for Receipt {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Receipt {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut receipt = Self::deserialize(from)?;
+        crate::migrate::receipt(&mut receipt);
+        Ok(receipt)
+    }
+}
+
 impl Receipt {
     /// Returns why the fault does not count as effective, or `None` if it does.
     #[must_use]
@@ -129,8 +143,7 @@ impl Receipt {
         if self.effective {
             return None;
         }
-        let stored = Cause::stored(&self.evidence);
-        Some(stored.unwrap_or_else(|| Cause::from_released_reason(&self.reason)))
+        Some(Cause::stored(&self.evidence).unwrap_or(Cause::Other))
     }
 
     /// Returns the error of a command of an [own class](crate::OwnClass) that failed on some node.
@@ -157,8 +170,7 @@ impl Receipt {
         errors
     }
 
-    /// Returns whether the fault is known to have run only commands that lose no node. The receipts of 0.8.0 do not
-    /// tell.
+    /// Returns whether the fault is known to have run only commands that lose no node.
     #[must_use]
     pub fn has_harmless_commands(&self) -> bool {
         self.evidence["loses_node"] == false

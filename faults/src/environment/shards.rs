@@ -29,7 +29,6 @@ pub trait Shards: Send + Sync {
 
 /// A range of keys and the Raft group that holds it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Shard {
     /// The number of the group. It is never used again.
     pub group: u64,
@@ -73,7 +72,6 @@ impl fmt::Display for Shard {
 
 /// Which group holds which keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ShardMap {
     /// Grows with every change; 0 if there is no map yet.
     pub version: u64,

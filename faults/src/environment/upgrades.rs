@@ -22,7 +22,6 @@ pub trait Upgrades: Send + Sync {
 
 /// What the process of a node runs, as far as it could be observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ObservedVersion {
     /// The version that the running node reports.
     pub version: Option<String>,

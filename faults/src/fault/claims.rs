@@ -26,6 +26,10 @@ pub enum Capability {
     Transfer,
     /// Nodes can be told to take a snapshot.
     Snapshot,
+    /// The system can be backed up, and a backup can be restored as a new cluster.
+    Backups,
+    /// The system has shards, which can be split and moved.
+    Shards,
     /// The data folders of the nodes can be placed on a disk that the harness controls.
     Disk,
     /// Each node can have its own clocks ([`crate::clock`]).
@@ -45,6 +49,8 @@ impl Capability {
             Self::Membership => "its members cannot be changed",
             Self::Transfer => "its leadership cannot be handed over",
             Self::Snapshot => "its nodes take no snapshot on demand",
+            Self::Backups => "the harness cannot back it up",
+            Self::Shards => "it has no shards",
             Self::Disk => "its data folders cannot be put on a simulated disk",
             Self::Clock => "its nodes cannot be given clocks of their own",
             Self::Message => "the messages between its nodes cannot be handled one by one",

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 /// The nodes of a system that run the same program, and the faults that they survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct NodeKind {
     /// The name of the kind.
     pub name: String,

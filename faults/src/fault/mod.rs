@@ -115,16 +115,6 @@ pub trait Fault: Send + Sync {
         false
     }
 
-    /// Returns whether the fault needs a system that can be backed up and restored.
-    fn needs_backups(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the fault needs a system with shards.
-    fn needs_shards(&self) -> bool {
-        false
-    }
-
     /// Returns why the fault cannot have an effect on a cluster of this size, or `None` if it can.
     fn why_ineffective(&self, nodes: usize) -> Option<String> {
         (nodes == 0).then(|| "there is no node".to_owned())
@@ -315,43 +305,6 @@ pub trait Fault: Send + Sync {
     /// Returns what the injection alone proves, for the receipt of a fault that could not be healed.
     fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
         None
-    }
-
-    // Former names. The methods of a trait cannot move to `released`.
-
-    #[deprecated(note = "renamed to `check_prerequisites`")]
-    fn machine(&self) -> Result<(), String> {
-        self.check_prerequisites()
-    }
-
-    #[deprecated(note = "renamed to `why_ineffective`")]
-    fn cannot_bite(&self, nodes: usize) -> Option<String> {
-        self.why_ineffective(nodes)
-    }
-
-    #[deprecated(note = "renamed to `why_over_budget`")]
-    fn beyond(&self, budget: &Budget) -> Option<String> {
-        self.why_over_budget(budget)
-    }
-
-    #[deprecated(note = "renamed to `replaces_leader`")]
-    fn unseats(&self, draft: &Draft) -> bool {
-        self.replaces_leader(draft)
-    }
-
-    #[deprecated(note = "renamed to `pairs_with_isolation`")]
-    fn joins(&self) -> bool {
-        self.pairs_with_isolation()
-    }
-
-    #[deprecated(note = "renamed to `shortest_duration`")]
-    fn shortest(&self) -> Duration {
-        self.shortest_duration()
-    }
-
-    #[deprecated(note = "renamed to `sustain`")]
-    fn go_on<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
-        self.sustain(context, seen)
     }
 }
 

@@ -55,7 +55,6 @@ mod rule;
 
 use crate::disk::{Sightings, WatchCommand};
 use crate::network::link::Link;
-pub use crate::released::message::*;
 use history::NodeId;
 #[cfg(feature = "mechanisms")]
 pub use relays::Relays;

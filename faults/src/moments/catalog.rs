@@ -57,7 +57,6 @@ fn next_of_step(
 /// What is known about one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct MomentRecord {
     /// How often a running node reached the moment.
     pub seen: u64,
@@ -86,7 +85,6 @@ impl MomentRecord {
 
 /// The size of a catalog at a time of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Growth {
     /// The time since the start of the run.
     pub seconds: u64,

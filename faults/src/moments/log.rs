@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How far a run has driven the system into its rare states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Exploration {
     /// How often followers were kept behind.
     pub lags: u64,
@@ -29,7 +28,6 @@ pub struct Exploration {
 
 /// What a run has learned and struck.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MomentLog {
     /// The moments of this run, and of the earlier runs that it knew of.
     pub catalog: Catalog,
@@ -47,7 +45,7 @@ pub struct MomentLog {
     /// The strikes of an earlier run, which this run repeats instead of choosing its own.
     #[serde(skip)]
     pub replayed: Vec<Schedule>,
-    /// Their sources. Empty if an earlier release recorded them.
+    /// The source of each of these strikes.
     #[serde(skip)]
     pub replayed_sources: Vec<String>,
     /// The themes and the pairs of actions that this run and earlier ones have played.
@@ -81,8 +79,6 @@ impl MomentLog {
     /// Keeps a round for a replay.
     pub(crate) fn record(&mut self, round: Schedule, source: String) {
         const RECORD_LIMIT: usize = 2000;
-        // The two lists are parallel, but a log that was read from a file may lack `sources`.
-        self.sources.resize(self.strikes.len(), String::new());
         if self.strikes.len() == RECORD_LIMIT {
             self.strikes.remove(0);
             self.sources.remove(0);

@@ -23,7 +23,6 @@ const TEXT_LIMIT: usize = 400;
 /// Something that a node is seen to do. In paths and lines, `*` stands for any characters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-#[non_exhaustive]
 pub enum Moment {
     /// `after rename snap/*, before sync *`: the first operation of the second kind that follows one of the first.
     Between(Option<String>, String),
@@ -213,7 +212,6 @@ fn operation(text: &str) -> Result<String, String> {
 /// What an entry waits for once it is due. If no moment comes, the entry is left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Aim {
     /// The moments, the most wanted first. Each later one counts only after its share of the wait has passed, so a
     /// frequent moment does not always come before a rare one.

@@ -91,11 +91,6 @@ pub(crate) fn line_kind(line: &str) -> String {
     first_words(words.filter(|word| !is_id(word)))
 }
 
-/// Like [`line_kind`], with the folders and ids that have no digit. Schedules of 0.5.0 name lines in this way.
-pub(crate) fn released_line_kind(line: &str) -> String {
-    first_words(uncoloured(line).flat_map(|part| part.split(|c: char| !c.is_alphanumeric())))
-}
-
 fn without_folders(name: &str) -> &str {
     match name.rsplit_once('/') {
         Some((folders, file)) if folders.contains('/') => file,
@@ -176,6 +171,5 @@ mod tests {
     fn a_kind_of_line_ignores_ids_and_the_folder_of_the_run() {
         let line = "yrzKKRBu re-opened dir=/home/results/7-kv/n1/wal for 9b1d-face, fbcade";
         assert_eq!(line_kind(line), "re opened dir wal for");
-        assert!(released_line_kind(line).ends_with("dir home results kv wal for face fbcade"));
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 /// Heals a fault in up to [`HEAL_ATTEMPTS`] attempts, each of which may take `limit`.
 ///
 /// If all fail, returns the last error with its cause: `MembersUnchanged` if a membership change
-/// timed out during that attempt, or no cause if the environment does not count such timeouts.
+/// timed out during that attempt.
 pub(super) async fn heal(
     fault: &dyn Fault,
     context: &Context<'_>,
@@ -22,7 +22,7 @@ pub(super) async fn heal(
     let administration = if changes_members { context.administration().ok() } else { None };
     let count_timeouts = || match administration {
         Some(administration) => administration.timed_out_changes(context.nodes),
-        None => Some(0),
+        None => 0,
     };
 
     let mut attempt = 1;
@@ -33,13 +33,8 @@ pub(super) async fn heal(
             Ok(evidence) => return Ok(evidence),
             Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
             Err(error) => {
-                let cause = match count_timeouts() {
-                    None => None,
-                    timeouts_after if timeouts_after > timeouts_before => {
-                        Some(Cause::MembersUnchanged)
-                    }
-                    Some(_) => Some(Cause::Other),
-                };
+                let has_timed_out = count_timeouts() > timeouts_before;
+                let cause = if has_timed_out { Cause::MembersUnchanged } else { Cause::Other };
                 return Err((error, cause));
             }
         }

@@ -12,8 +12,8 @@
 //! time span between the two events therefore always covers the fault.
 //!
 //! The nemesis does not check that a schedule stays within the fault budget. That is the job of
-//! [`crate::Round::draw`]. It checks the budget only for the faults that it adds itself: repeats of faults that had
-//! no effect ([`Nemesis::play_repeating`]), and while nodes are down that the schedule expects to run (`admission`).
+//! [`crate::Round::draw`]. It checks the budget only while nodes are down that the schedule expects to run
+//! (`admission`).
 
 mod admission;
 mod aim;
@@ -31,12 +31,11 @@ use crate::disk::WatchCommand;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Cause, Environment, Receipt};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
-use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault, Load, excludes};
+use crate::fault::{ActivePlans, Capability, Context, Evidence, Fault, Load, excludes};
 use crate::join::run_all;
 use crate::network::link::NetworkPlan;
 use crate::random::Random;
 use crate::schedule::Schedule;
-use crate::schedule::legacy::repeat::Repeats;
 use crate::schedule::rounds::restarts_nodes;
 use crate::target::{Target, resolve, resolve_again};
 use admission::{Cluster, counts_as_lost, spared_from_damage};
@@ -102,34 +101,20 @@ impl Nemesis {
         environment: &dyn Environment,
         stop: impl Future<Output = ()> + Send,
     ) -> PlayedSchedule {
-        Self::play_with(schedule, None, environment, Box::pin(stop)).await
-    }
-
-    /// Like [`play`](Self::play), but repeats faults that had no effect, until one fault of their class has an effect.
-    /// The repeats stay within `budget`, and end before the schedule does. They may replace later faults of classes
-    /// that have had an effect.
-    pub async fn play_repeating(
-        schedule: &Schedule,
-        budget: &Budget,
-        environment: &dyn Environment,
-        stop: impl Future<Output = ()> + Send,
-    ) -> PlayedSchedule {
-        let repeats = Repeats::new(schedule, environment.nodes(), budget);
-        Self::play_with(schedule, Some(&repeats), environment, Box::pin(stop)).await
+        Self::play_with(schedule, environment, Box::pin(stop)).await
     }
 
     /// Plays all entries concurrently. When `stop` completes, they heal their faults and end early.
     /// `stop` is boxed, so that this function is compiled once, and not for each caller.
     async fn play_with(
         schedule: &Schedule,
-        repeats: Option<&Repeats>,
         environment: &dyn Environment,
         stop: BoxFuture<'_, ()>,
     ) -> PlayedSchedule {
         let player = Player::new(environment);
         let (stopping, stopped) = watch::channel(false);
         let entries = schedule.entries.iter().map(|entry| {
-            let played = Box::pin(player.play_until_effective(entry, repeats, stopped.clone()));
+            let played = Box::pin(player.play(entry, stopped.clone()));
             let entry: BoxFuture<'_, _> = Box::pin(player.under_load(entry, played));
             entry
         });
@@ -196,8 +181,8 @@ impl ActiveFault {
 
 /// A fault's receipt, and the error if it could not be healed.
 type EndedFault = (Receipt, Option<String>);
-/// The evidence of a healed fault, or the error of the last attempt with its cause, if that is known.
-type HealResult = Result<Evidence, (EnvironmentError, Option<Cause>)>;
+/// The evidence of a healed fault, or the error of the last attempt with its cause.
+type HealResult = Result<Evidence, (EnvironmentError, Cause)>;
 
 impl<'a> Player<'a> {
     fn new(environment: &'a dyn Environment) -> Self {
@@ -209,46 +194,14 @@ impl<'a> Player<'a> {
         Self { environment, start, plans, active, unrecovered, hit, loads: Mutex::default() }
     }
 
-    /// Plays an entry, and repeats it until it has an effect, as far as `repeats` allows.
-    async fn play_until_effective(
-        &self,
-        entry: &Entry,
-        repeats: Option<&Repeats>,
-        stopped: watch::Receiver<bool>,
-    ) -> Vec<EndedFault> {
-        let mut all = Vec::new();
-        let mut next = Some(entry.clone());
-        while let Some(entry) = next.take() {
-            let Some((receipt, failure)) = self.play(&entry, repeats, stopped.clone()).await else {
-                break;
-            };
-            if failure.is_none()
-                && let Some(repeats) = repeats
-            {
-                let leader = self.environment.leader();
-                next = repeats.next(&entry, &receipt, leader, self.start.elapsed());
-            }
-            all.push((receipt, failure));
-        }
-        all
-    }
-
     /// Waits until an entry is due, and plays it. Returns `None` if the fault never began.
-    async fn play(
-        &self,
-        entry: &Entry,
-        repeats: Option<&Repeats>,
-        mut stopped: watch::Receiver<bool>,
-    ) -> Option<EndedFault> {
+    async fn play(&self, entry: &Entry, mut stopped: watch::Receiver<bool>) -> Option<EndedFault> {
         let fault = registry::by_name(&entry.fault)?;
         let event_seen = tokio::select! {
             biased;
             () = wait_until_set(&mut stopped) => return None,
             seen = self.wait_for(entry) => seen,
         };
-        if repeats.is_some_and(|repeats| repeats.is_skipped(entry)) {
-            return None;
-        }
         let inject = |ended| self.inject_and_heal(entry, fault, event_seen, ended);
         quiet::unless_quiet(self.environment.quiet(), stopped, inject).await.flatten()
     }
@@ -529,9 +482,7 @@ impl<'a> Player<'a> {
                 }
             }
             Err((error, cause)) => {
-                if let Some(cause) = cause {
-                    cause.store(&mut receipt.evidence);
-                }
+                cause.store(&mut receipt.evidence);
                 receipt.reason = format!("could not be healed: {error}");
                 heal_error = Some(receipt.reason.clone());
                 if down {

@@ -3,7 +3,7 @@
 use crate::disk::{Sightings, WatchCommand};
 use crate::environment::Environment;
 use crate::moments::Moment;
-use crate::moments::names::{contains, released_line_kind};
+use crate::moments::names::contains;
 use crate::network::link::Link;
 use history::NodeId;
 
@@ -82,8 +82,7 @@ pub(super) async fn watch(
 
 /// Returns whether `moment` is a text that matches this line of a log.
 fn describes_line(moment: &Moment, line: &str) -> bool {
-    let matches_line = |text: &str| contains(text, line) || text == released_line_kind(line);
-    matches!(moment, Moment::Log(text) if !line.is_empty() && matches_line(text))
+    matches!(moment, Moment::Log(text) if !line.is_empty() && contains(text, line))
 }
 
 /// Like [`watch`], for several nodes and no wanted moment.

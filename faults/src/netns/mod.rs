@@ -26,7 +26,6 @@ mod rights;
 
 use crate::disk::namespace::{DiskAccess, IdMaps, forget_capabilities};
 use crate::environment::PowerEffect;
-pub use crate::released::netns::*;
 use history::NodeId;
 use holder::{Holder, Resource};
 pub use machine::{Machine, VOLATILE_FOLDERS};

@@ -43,7 +43,6 @@ pub(super) enum Fate {
 
 /// What a capture has and lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CaptureTotals {
     /// The packets that are missing because the disk was too slow.
     pub missed: u64,

@@ -126,7 +126,6 @@ fn numbered_hosts(nodes: &[NodeId]) -> Result<(Namespaces, Table), NamespaceErro
 
 /// What the network has done since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PacketTotals {
     /// The packets that were handed to their receivers.
     pub delivered: u64,

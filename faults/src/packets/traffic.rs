@@ -13,7 +13,6 @@ const FIRST_BUCKET: Duration = Duration::from_millis(10);
 
 /// What a link has carried in one period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Bucket {
     /// The delivered bytes, including the headers of IP and above.
     pub bytes: u64,
@@ -25,7 +24,6 @@ pub struct Bucket {
 
 /// The traffic of all links.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct LinkTraffic {
     /// When the first bucket begins.
     pub start: Instant,

@@ -59,7 +59,6 @@ use crate::join::join_thread;
 use crate::netns::Namespaces;
 pub use crate::network::link::{ClientConnection, ClientCounters};
 use crate::network::link::{Link, LinkCounters, NetworkPlan};
-pub use crate::released::proxy::*;
 pub use block::{AddressBlock, node_at};
 pub use callers::{AcceptedConnection, Callers};
 use history::NodeId;

@@ -19,7 +19,6 @@ const MAX_ACTIVE: usize = 64;
 
 /// How long a fault counts against the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Counting {
     /// A restart may take any time, so its node counts until the end. Random faults are drawn by this rule.
     Cautious,

@@ -6,10 +6,8 @@
 //! them to nodes at each injection, and a replay resolves them again.
 //!
 //! Read `settings`, `budget` and `rounds` first. `rounds` draws the faults of a plan, many of them from `recipes`.
-//! `legacy` serves only callers of the released library and old plans.
 
 pub(crate) mod budget;
-pub(crate) mod legacy;
 pub(crate) mod recipes;
 pub(crate) mod rounds;
 pub(crate) mod settings;

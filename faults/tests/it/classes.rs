@@ -1,16 +1,17 @@
 //! Tests what must hold for every fault class. A class is covered as soon as it is registered.
 
+use crate::entries::draw_entries;
 use crate::processes::FakeProcesses;
-use faults::{Entry, Fault, Nemesis, Schedule, Settings, registry, schedule};
+use faults::{Entry, Fault, Nemesis, Schedule, Settings, registry};
 use serde_json::json;
 use std::future::pending;
 use std::time::Duration;
 
-/// Draws a schedule that has only this class.
-fn drawn(fault: &dyn Fault, nodes: usize, seed: u64) -> (Settings, Schedule) {
+/// Draws the entries of a run that has only this class.
+fn drawn(fault: &dyn Fault, nodes: usize, seed: u64) -> (Settings, Vec<Entry>) {
     let settings = Settings::new(&[fault.name()], nodes, Duration::from_secs(60), seed);
-    let drawn = schedule(&settings).unwrap();
-    assert!(!drawn.entries.is_empty(), "{}", fault.name());
+    let drawn = draw_entries(&settings);
+    assert!(!drawn.is_empty(), "{}", fault.name());
     (settings, drawn)
 }
 
@@ -44,7 +45,7 @@ fn every_class_accepts_what_it_draws_and_refuses_an_unknown_option() {
     for fault in registry::all() {
         for (nodes, seed) in (3..=7).cycle().zip(0..20) {
             let (Settings { budget, .. }, drawn) = drawn(*fault, nodes, seed);
-            for mut entry in drawn.entries {
+            for mut entry in drawn {
                 assert_eq!(fault.check(&entry, nodes, &budget), Ok(()), "{entry:?}");
                 assert!(fault.load(&entry, nodes, &budget).nodes() <= budget.down, "{entry:?}");
                 entry.how["unknown"] = json!(1);
@@ -58,7 +59,7 @@ fn every_class_accepts_what_it_draws_and_refuses_an_unknown_option() {
 async fn every_class_is_injected_and_leaves_nothing_behind() {
     for fault in registry::all() {
         let mut was_injected = false;
-        for entry in drawn(*fault, 5, 1).1.entries {
+        for entry in drawn(*fault, 5, 1).1 {
             let environment = FakeProcesses::new(5, true);
             // A crash loop may try to kill a node before its restart is complete.
             environment.stage.seen.lock().unwrap().refuses_second_kill = true;

@@ -298,18 +298,3 @@ fn a_paused_process_stays_paused_and_wakes_up_to_another_time() {
     let told: i64 = reader.answers.next().unwrap().unwrap().parse().unwrap();
     assert!(told > now(ClockId::CLOCK_REALTIME) + 86_000 * SECOND);
 }
-
-#[test]
-fn a_released_page_sets_the_clocks_of_a_process_that_starts_later() {
-    use faults::clock::{ClockPage, PAGE_VARIABLE};
-    let Some((mut reader, _)) = Reader::start() else { return };
-    let path = reader.folder.path().join("page");
-    let page = ClockPage::create(&path).unwrap();
-    page.set(DAY).unwrap();
-    assert!(reader.is_ahead_by(Skew::default()), "it does not have the variable");
-    reader.process.kill().unwrap();
-    reader.process.wait().unwrap();
-    let mut command = Command::new(reader.folder.path().join("reader"));
-    (reader.process, reader.answers) = spawn(command.env(PAGE_VARIABLE, &path));
-    eventually(|| reader.is_ahead_by(DAY) && page.reading().unwrap().wall_off > 0);
-}

@@ -1,10 +1,8 @@
 //! Tests the disk faults against a fake environment that records all calls.
 
-use crate::entries::plain_entry;
+use crate::entries::{draw_entries, plain_entry};
 use crate::fake_environment::FakeEnvironment;
-use faults::{
-    Budget, Entry, Load, Nemesis, Receipt, Schedule, Settings, Target, registry, schedule,
-};
+use faults::{Budget, Entry, Load, Nemesis, Receipt, Schedule, Settings, Target, registry};
 use serde_json::{Value, json};
 use std::future::pending;
 use std::time::Duration;
@@ -108,7 +106,7 @@ fn what_is_drawn_can_be_checked_and_is_within_the_budget() {
                 CLASSES.into_iter().filter(|class| nodes > 2 || *class != "bit-flip").collect();
             let settings = Settings::new(&classes, nodes, Duration::from_secs(60), seed);
             let Budget { down, .. } = settings.budget;
-            for entry in schedule(&settings).unwrap().entries {
+            for entry in draw_entries(&settings) {
                 let fault = registry::by_name(&entry.fault).unwrap();
                 let checked = fault.check(&entry, nodes, &settings.budget);
                 assert_eq!(checked, Ok(()), "{entry:?}");
@@ -127,7 +125,7 @@ fn what_is_drawn_can_be_checked_and_is_within_the_budget() {
 fn full_disks_are_full_together_and_for_long_enough() {
     let full = |classes: &[&str], work: u64, seed: u64| {
         let settings = Settings::new(classes, 5, Duration::from_secs(work), seed);
-        let entries = schedule(&settings).unwrap().entries;
+        let entries = draw_entries(&settings);
         entries.into_iter().filter(|entry| entry.fault == "disk-full").collect::<Vec<Entry>>()
     };
     let mut drawn = 0;

@@ -286,8 +286,8 @@ impl Administration for FakeEnvironment {
     }
 
     /// Every failure of `admit` stands for a timeout.
-    fn timed_out_changes(&self, _nodes: &[NodeId]) -> Option<usize> {
-        Some(self.seen.lock().unwrap().timeouts)
+    fn timed_out_changes(&self, _nodes: &[NodeId]) -> usize {
+        self.seen.lock().unwrap().timeouts
     }
 
     fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {

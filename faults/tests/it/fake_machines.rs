@@ -16,9 +16,7 @@ impl Packets for FakeMachines {
     fn begin(&self, _: u64, _: &[Link], _: Disturbance, _: u8, _: u64) {}
 
     fn end(&self, _: u64) -> BTreeMap<Link, PacketCounts> {
-        let mut counts = PacketCounts::default();
-        counts.sent = 1;
-        counts.affected = 1;
+        let counts = PacketCounts { sent: 1, affected: 1, ..PacketCounts::default() };
         BTreeMap::from([(Link::new(NodeId(1), NodeId(2)), counts)])
     }
 }

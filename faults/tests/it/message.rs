@@ -1,6 +1,7 @@
 //! Tests the relays with a tonic service that records the messages it receives.
 
 use crate::echo::{LINK, RelayedEcho};
+use crate::entries::draw_entries;
 use crate::fake_environment::FakeEnvironment;
 use crate::lab::{QUIET, link, soon, until};
 use crate::simulated_time::{simulate_time, stand_still_until};
@@ -9,7 +10,7 @@ use faults::message::{MessageCounts, MessageRule, Messages};
 use faults::proxy::Upstream;
 use faults::{
     Budget, Entry, Heal, Nemesis, NetworkPlan, Proxies, Random, Receipt, Schedule, Settings,
-    registry, schedule,
+    registry,
 };
 use history::NodeId;
 use std::collections::BTreeSet;
@@ -316,9 +317,8 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
     let mut entries = 0;
 
     for seed in 0..50 {
-        let drawn =
-            schedule(&Settings::new(&["message"], 5, Duration::from_secs(60), seed)).unwrap();
-        for entry in &drawn.entries {
+        let drawn = draw_entries(&Settings::new(&["message"], 5, Duration::from_secs(60), seed));
+        for entry in &drawn {
             assert_eq!(fault.check(entry, 5, &budget), Ok(()), "{entry:?}");
             entries += 1;
         }

@@ -87,9 +87,11 @@ async fn run(seed: u64, replayed: Vec<Schedule>) -> MomentLog {
     let mut settings = Settings::new(&["pause", "partition"], 3, Duration::from_secs(120), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
     let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
-    let mut playback = Playback::default();
-    playback.strikes_moments = true;
-    playback.election = Some(Duration::from_millis(100));
+    let playback = Playback {
+        strikes_moments: true,
+        election: Some(Duration::from_millis(100)),
+        ..Playback::default()
+    };
 
     Nemesis::play_drawn(&rounds, &settings, playback, &environment, |_| pending(), pending()).await;
     environment.moments.unwrap().into_inner().unwrap()
@@ -170,12 +172,14 @@ async fn explore_without(
     let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
     let mut settings = Settings::new(&classes, 3, Duration::from_secs(900), seed);
     settings.budget.crash = crash;
-    let mut options = RoundOptions::default();
-    let mut playback = Playback::default();
-    options.election = Some(Duration::from_millis(500));
-    playback.strikes_moments = true;
-    playback.explores = true;
-    playback.election = options.election;
+    let options =
+        RoundOptions { election: Some(Duration::from_millis(500)), ..RoundOptions::default() };
+    let playback = Playback {
+        strikes_moments: true,
+        explores: true,
+        election: options.election,
+        ..Playback::default()
+    };
     let rounds = Round::draw(&settings, &options).unwrap();
 
     let played = tokio::select! {

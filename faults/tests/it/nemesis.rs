@@ -1,9 +1,10 @@
 //! Tests that the nemesis plays a schedule as written, and always heals every fault.
 
+use crate::entries::draw_rounds;
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    Budget, Entry, Heal, Link, Nemesis, PartitionShape, PlayedSchedule, Receipt, Schedule,
-    Settings, Target, Trigger, schedule,
+    Entry, Heal, Link, Nemesis, PartitionShape, PlayedSchedule, Receipt, Round, Schedule, Settings,
+    Target, Trigger,
 };
 use serde_json::json;
 use std::future::pending;
@@ -192,79 +193,6 @@ async fn the_nodes_of_an_earlier_fault_are_hit_again() {
     }
 }
 
-/// A fault without an effect is repeated, within the budget and before the end of the schedule.
-#[tokio::test(start_paused = true)]
-async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
-    let schedule = schedule_of([
-        Entry { how: json!({"ms": 100}), ..entry(1, "disk-slow", at(100), 500, Target::One) },
-        entry(2, "kill", at(1000), 1500, Target::Minority),
-        entry(3, "pause", at(19_000), 900, Target::One),
-    ]);
-    let budget = Budget::majority(5);
-    // The disks are busy from the start, from 4 s on, or never within the schedule.
-    for idle in [0, 4000, 60_000] {
-        let stage = FakeEnvironment::new(5);
-        stage.seen.lock().unwrap().idle_disks = true;
-        let (played, ()) =
-            tokio::join!(Nemesis::play_repeating(&schedule, &budget, &stage, pending()), async {
-                sleep(ms(idle)).await;
-                stage.seen.lock().unwrap().idle_disks = false;
-            });
-
-        let slow = played.receipts.iter().filter(|receipt| receipt.fault == "disk-slow");
-        let slow: Vec<_> = slow.collect();
-        let (last, others) = slow.split_last().unwrap();
-        assert_eq!(last.effective, idle < 60_000, "{slow:?}");
-        assert!(others.iter().all(|receipt| !receipt.effective), "{slow:?}");
-        assert_eq!(slow.len() == 1, idle == 0, "{slow:?}");
-        let lasted = |receipt: &Receipt| receipt.healed.unwrap().0 - receipt.in_effect.unwrap().0;
-        assert!(slow.windows(2).all(|pair| lasted(pair[1]) >= lasted(pair[0])), "{slow:?}");
-        // No repetition outlasts the schedule, whose last fault ends just before 20 s.
-        assert!(last.healed.unwrap().0 < 20_000_000_000, "{slow:?}");
-
-        let ids: Vec<u64> = played.receipts.iter().map(|receipt| receipt.id).collect();
-        assert!(ids.is_sorted_by(|id, next| id < next), "{ids:?}");
-        assert!(stage.seen.lock().unwrap().most_down <= 2);
-        let kill = played.receipts.iter().find(|receipt| receipt.fault == "kill").unwrap();
-        let beside = slow.iter().filter(|slow| {
-            slow.injected < kill.healed.unwrap() && kill.injected < slow.healed.unwrap()
-        });
-        assert_eq!(beside.count(), 0, "two killed nodes leave no room");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
-    let mut entries = vec![
-        entry(1, "pause", at(0), 900, Target::One),
-        entry(2, "disk-slow", at(1000), 900, Target::Node(history::NodeId(2))),
-    ];
-    entries[1].how = json!({"ms": 100});
-    // With three nodes, these faults leave no room for another one.
-    entries.extend((3..12).map(|id| entry(id, "pause", at(id * 1000 - 1000), 900, Target::One)));
-    entries.push(entry(12, "kill", at(11_000), 900, Target::One));
-
-    let stage = FakeEnvironment::new(3);
-    stage.lead(3);
-    stage.seen.lock().unwrap().idle_disks = true;
-    let schedule = schedule_of(entries);
-    let budget = Budget::majority(3);
-    let played = Nemesis::play_repeating(&schedule, &budget, &stage, pending()).await;
-
-    let of =
-        |class: &'static str| played.receipts.iter().filter(move |receipt| receipt.fault == class);
-    let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
-    assert_eq!(hit, [2, 3, 1], "the planned node, then the leader, and then the remaining node");
-    assert_eq!(of("disk-slow").nth(1).unwrap().target, Target::Leader);
-    assert_eq!(of("disk-slow").count(), 5, "only four attempts replace other faults");
-    assert_eq!(of("kill").count(), 1, "an untested class does not give way");
-
-    let mut receipts = played.receipts.clone();
-    receipts.sort_by_key(|receipt| receipt.injected);
-    let follows = |pair: &[Receipt]| pair[0].healed.unwrap() <= pair[1].injected;
-    assert!(receipts.windows(2).all(follows), "{receipts:?}");
-}
-
 /// A clock fault may target a paused node, which sees the change when it resumes. It does not target dead nodes.
 #[tokio::test(start_paused = true)]
 async fn only_a_clock_is_set_of_a_node_that_is_stopped() {
@@ -407,26 +335,27 @@ async fn what_failed_half_way_is_healed_and_counts_for_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_drawn_schedule_can_be_played_within_its_budget() {
-    for seed in 0..40 {
-        let stage = FakeEnvironment::new(5);
-        let settings =
+async fn every_drawn_round_can_be_played_within_its_budget() {
+    for seed in 0..10 {
+        let mut settings =
             Settings::new(&["partition", "kill", "pause"], 5, Duration::from_secs(30), seed);
-        let schedule = schedule(&settings).unwrap();
-        let (played, ()) = tokio::join!(play(&stage, &schedule), async {
-            for leader in [3, 1, 4, 1, 5, 2] {
-                stage.lead(leader);
-                sleep(ms(4300)).await;
-            }
-        });
+        // A system that survives an outage also gets rounds without a majority.
+        settings.budget.crash = settings.budget.down;
 
-        let seen = stage.seen.lock().unwrap();
-        assert_eq!(played.receipts.len(), schedule.entries.len());
-        assert!(played.receipts.iter().all(|receipt| receipt.effective), "seed {seed}: {played:?}");
-        assert!(seen.most_down <= settings.budget.down, "seed {seed}");
-        assert!(seen.down.is_empty() && seen.plan.rules.is_empty());
-        let last = played.receipts.iter().filter_map(|receipt| receipt.healed).max().unwrap();
-        assert!(last.as_seconds() < 29.2, "seed {seed}: the last heal came at {last:?}");
+        for Round { schedule, .. } in draw_rounds(&settings).unwrap() {
+            let stage = FakeEnvironment::new(5);
+            stage.lead(3);
+            let played = play(&stage, &schedule).await;
+
+            let seen = stage.seen.lock().unwrap();
+            assert_eq!(played.receipts.len(), schedule.entries.len());
+            assert!(
+                played.receipts.iter().all(|receipt| receipt.effective),
+                "seed {seed}: {played:?}"
+            );
+            assert!(seen.most_down <= settings.budget.down, "seed {seed}");
+            assert!(seen.down.is_empty() && seen.plan.rules.is_empty());
+        }
     }
 }
 

@@ -22,14 +22,15 @@ async fn digest(
     let classes = ["kill", "pause", "power-loss", "snapshot", "partition"];
     let classes = if nodes == 1 { &classes[..3] } else { &classes };
     let mut settings = Settings::new(classes, nodes.into(), Duration::from_secs(30), 5);
-    let mut playback = Playback::default();
-    playback.election = election_ms.map(Duration::from_millis);
-    playback.is_scaled = election_ms.is_none();
-    playback.strikes_moments = true;
+    let mut playback = Playback {
+        election: election_ms.map(Duration::from_millis),
+        is_scaled: election_ms.is_none(),
+        strikes_moments: true,
+        ..Playback::default()
+    };
     edit(&mut settings, &mut playback);
 
-    let mut options = RoundOptions::default();
-    options.election = playback.election;
+    let options = RoundOptions { election: playback.election, ..RoundOptions::default() };
     let rounds = Round::draw(&settings, &options).unwrap();
     let takeover = |_| ready(Some(Duration::from_millis(400)));
     Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, pending()).await;

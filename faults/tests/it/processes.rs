@@ -1,7 +1,7 @@
 //! Tests crashes, starved nodes and clocks against a fake environment: which calls the faults make, in which order, and
 //! when a fault counts as effective.
 
-use crate::entries::plain_entry;
+use crate::entries::{draw_rounds, plain_entry};
 use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
@@ -9,12 +9,13 @@ use faults::{
     Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
     EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
     PlayedSchedule, ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target,
-    registry, schedule,
+    registry,
 };
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::iter::repeat;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -436,9 +437,10 @@ fn what_is_drawn_is_within_the_claims() {
             let mut settings = Settings::new(&all, nodes, Duration::from_secs(60), seed);
             settings.budget.drift_ppm = if seed % 2 == 0 { 50_000 } else { 100 };
             settings.budget.wall_steps = seed % 3 > 0;
-            let drawn = schedule(&settings).unwrap();
+            let rounds = draw_rounds(&settings).unwrap();
 
-            for entry in &drawn.entries {
+            let schedules = rounds.iter().map(|round| &round.schedule);
+            for (drawn, entry) in schedules.flat_map(|drawn| repeat(drawn).zip(&drawn.entries)) {
                 let fault = registry::by_name(&entry.fault).unwrap();
                 assert_eq!(fault.check(entry, nodes, &settings.budget), Ok(()), "{entry:?}");
                 let load = fault.load(entry, nodes, &settings.budget);
@@ -467,7 +469,7 @@ fn what_is_drawn_is_within_the_claims() {
 fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
     let mut settings = Settings::new(&["clock"], 5, Duration::from_secs(30), 1);
     settings.budget = Budget { drift_ppm: 0, wall_steps: false, ..settings.budget };
-    let error = schedule(&settings).unwrap_err().to_string();
+    let error = draw_rounds(&settings).unwrap_err().to_string();
     assert_eq!(
         error,
         "`clock` would have no effect: the system does not claim to survive clock errors"
@@ -480,17 +482,19 @@ fn clocks_are_off_when_leaders_are_cut_off() {
     let mut together = 0;
     for seed in 0..20 {
         let settings = Settings::new(&["clock", "partition"], 5, Duration::from_secs(120), seed);
-        let drawn = schedule(&settings).unwrap().entries;
-        let joins = |clock: &&Entry| {
-            let cut = clock.same_as.map(|id| &drawn[id as usize - 1]);
-            clock.how["step_ms"].as_i64().is_some_and(|ms| ms <= -500)
-                && cut.is_some_and(|cut| {
-                    cut.target == Target::Leader
-                        && clock.trigger.latest()
-                            <= cut.trigger.latest() + Duration::from_millis(150)
-                })
-        };
-        together += drawn.iter().filter(joins).count();
+        for round in draw_rounds(&settings).unwrap() {
+            let drawn = round.schedule.entries;
+            let joins = |clock: &&Entry| {
+                let cut = clock.same_as.map(|id| &drawn[id as usize - 1]);
+                clock.how["step_ms"].as_i64().is_some_and(|ms| ms <= -500)
+                    && cut.is_some_and(|cut| {
+                        cut.target == Target::Leader
+                            && clock.trigger.latest()
+                                <= cut.trigger.latest() + Duration::from_millis(150)
+                    })
+            };
+            together += drawn.iter().filter(joins).count();
+        }
     }
     assert!(together >= 20 * 7, "{together} in 20 runs");
 }

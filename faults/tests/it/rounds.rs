@@ -2,12 +2,13 @@
 
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    BoxFuture, Budget, Nemesis, Playback, RECIPES, Receipt, Round, RoundOptions, Settings, Trigger,
-    registry, rounds,
+    BoxFuture, Budget, Environment, Nemesis, Playback, RECIPES, Receipt, Round, RoundOptions,
+    Settings, Trigger, registry,
 };
 use history::NodeId;
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,7 +18,9 @@ const WORK: Duration = Duration::from_secs(30);
 fn drawn(nodes: usize, election_ms: u64, seed: u64) -> (Settings, Vec<Round>) {
     let classes: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     let settings = Settings::new(&classes, nodes, WORK, seed);
-    let drawn = rounds(&settings, Duration::from_millis(election_ms)).unwrap();
+    let election = Some(Duration::from_millis(election_ms));
+    let options = RoundOptions { election, skips_opening: true, ..RoundOptions::default() };
+    let drawn = Round::draw(&settings, &options).unwrap();
     (settings, drawn)
 }
 
@@ -29,7 +32,11 @@ fn round(class: &str) -> Round {
 }
 
 async fn play(rounds: &[Round], environment: &FakeEnvironment) -> Vec<Receipt> {
-    Nemesis::play_rounds(rounds, WORK, environment, sleep(WORK)).await.receipts
+    let settings = Settings::new(&[], environment.nodes().len(), WORK, 0);
+    let playback = Playback::default();
+    Nemesis::play_drawn(rounds, &settings, playback, environment, |_| pending(), sleep(WORK))
+        .await
+        .receipts
 }
 
 #[test]
@@ -158,16 +165,17 @@ async fn play_paced(
                     failovers.fetch_add(1, Relaxed);
                     Some(time)
                 }
-                Leadership::Fixed if node.0 == 1 => std::future::pending().await,
+                Leadership::Fixed if node.0 == 1 => pending().await,
                 _ => None,
             }
         })
     };
 
-    let rounds = Round::paced(&settings).unwrap();
+    let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
     let end = sleep(settings.work);
+    let playback = Playback { is_scaled: true, failover: stated, ..Playback::default() };
     let played =
-        Nemesis::play_paced(&rounds, &settings, stated, &environment, await_takeover, end).await;
+        Nemesis::play_drawn(&rounds, &settings, playback, &environment, await_takeover, end).await;
     (played.receipts, failovers.load(Relaxed))
 }
 
@@ -225,7 +233,8 @@ async fn the_search_for_a_failover_ends_if_there_is_none() {
 fn paced_rounds_play_every_class_first_and_restart_nodes_last() {
     let classes = ["kill", "partition", "pause", "power-loss", "slow"];
     for seed in 0..10 {
-        let rounds = Round::paced(&Settings::new(&classes, 5, WORK, seed)).unwrap();
+        let rounds =
+            Round::draw(&Settings::new(&classes, 5, WORK, seed), &RoundOptions::default()).unwrap();
         let first: Vec<&str> =
             rounds[..6].iter().flat_map(|round| round.schedule.classes()).collect();
         assert_eq!(first[..2], ["partition"; 2]);
@@ -244,7 +253,7 @@ fn a_paced_round_stays_within_the_budget_however_slow_a_restart_is() {
         let settings = Settings::new(&["kill", "partition", "pause"], 5, WORK, seed);
         let settings =
             Settings { budget: Budget { down: 1, crash: 1, ..Budget::default() }, ..settings };
-        for round in Round::paced(&settings).unwrap() {
+        for round in Round::draw(&settings, &RoundOptions::default()).unwrap() {
             let entries = &round.schedule.entries;
             combined += usize::from(entries.len() > 1);
             assert!(entries.iter().all(|entry| entry.shape.is_some() || entry.target.size(5) == 1));
@@ -309,16 +318,16 @@ async fn every_named_class_has_its_turn_in_a_short_run_if_the_cluster_recovers()
         [(2, 100, true, 3), (3, 0, false, 3), (5, 1500, true, 2), (8, 2500, false, 2)]
     {
         let settings = Settings::new(&classes, 3, Duration::from_secs(seconds), 1);
-        let mut options = RoundOptions::default();
-        let mut playback = Playback::default();
-        options.election = (!is_scaled).then_some(Duration::from_millis(300));
-        playback.is_scaled = is_scaled;
-        playback.fits_classes = true;
+        let options = RoundOptions {
+            election: (!is_scaled).then_some(Duration::from_millis(300)),
+            ..RoundOptions::default()
+        };
+        let playback = Playback { is_scaled, fits_classes: true, ..Playback::default() };
         let rounds = Round::draw(&settings, &options).unwrap();
 
         let environment = FakeEnvironment::new(3);
         environment.seen.lock().unwrap().recovery = Duration::from_millis(recovery_ms);
-        let takeover = |_| std::future::pending();
+        let takeover = |_| pending();
         let end = sleep(settings.work);
         let played =
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
@@ -338,11 +347,10 @@ async fn every_named_class_has_its_turn_in_a_short_run_if_the_cluster_recovers()
 #[tokio::test(start_paused = true)]
 async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
     let environment = FakeEnvironment::new(3);
-    let mut playback = Playback::default();
-    playback.fits_classes = true;
+    let playback = Playback { fits_classes: true, ..Playback::default() };
     let rounds = [round("kill"), round("pause")];
     let settings = Settings::new(&[], 3, WORK, 1);
-    let takeover = |_| std::future::pending();
+    let takeover = |_| pending();
     let end = sleep(WORK);
 
     let play = Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end);
@@ -358,10 +366,8 @@ async fn an_exploring_run_measures_several_failovers_only_if_they_are_quick() {
     for (failover_ms, expected) in [(100, 5), (2000, 1)] {
         let environment = FakeEnvironment::new(3);
         let settings = Settings::new(&["partition"], 3, Duration::from_secs(60), 1);
-        let rounds = Round::paced(&settings).unwrap();
-        let mut playback = Playback::default();
-        playback.is_scaled = true;
-        playback.explores = true;
+        let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
+        let playback = Playback { is_scaled: true, explores: true, ..Playback::default() };
         let takeover = |_| async move {
             sleep(Duration::from_millis(failover_ms)).await;
             Some(Duration::from_millis(failover_ms))

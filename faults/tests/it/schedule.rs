@@ -1,14 +1,13 @@
-//! Tests properties of drawn schedules with fixed times over many seeds.
+//! Tests properties of drawn rounds over many seeds.
 
-use crate::entries::plain_entry;
+use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use faults::{
     Budget, Entry, Intensity, Link, Load, PartitionShape, Random, Round, RoundOptions, Schedule,
-    ScheduleError, Settings, Target, Trigger, UNCOUNTED_END, registry, schedule,
+    ScheduleError, Settings, Target, Trigger, UNCOUNTED_END, registry,
 };
 use history::NodeId;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 use std::time::Duration;
 
 const ALL: [&str; 3] = ["partition", "kill", "pause"];
@@ -29,35 +28,37 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-fn drawn(classes: &[&str], nodes: usize, work: u64, seed: u64) -> (Settings, Schedule) {
+fn drawn(classes: &[&str], nodes: usize, work: u64, seed: u64) -> (Settings, Vec<Entry>) {
     let settings = Settings::new(classes, nodes, seconds(work), seed);
-    let schedule = schedule(&settings).unwrap();
-    (settings, schedule)
+    let entries = draw_entries(&settings);
+    (settings, entries)
 }
 
-/// Checks many seeds for each relevant combination of settings. The schedules are drawn once for all tests.
+/// Checks the rounds of many seeds for each relevant combination of settings.
 fn each(mut check: impl FnMut(&Settings, &Schedule)) {
-    static DRAWN: LazyLock<Vec<(Settings, Schedule)>> = LazyLock::new(many);
-    DRAWN.iter().for_each(|(settings, schedule)| check(settings, schedule));
-}
-
-fn many() -> Vec<(Settings, Schedule)> {
-    let mut all = Vec::new();
-    let sets: [&[&str]; 6] =
-        [&ALL, &["partition"], &["kill"], &["pause"], &["kill", "pause"], &["pause", "partition"]];
-    for seed in 0..40 {
-        all.push(drawn(&EVERY, [3, 4, 5, 7][seed as usize % 4], 60, seed));
-    }
-    for nodes in [2, 3, 4, 5, 7] {
-        for work in [5, 10, 20, 30, 60] {
-            for classes in sets {
-                for seed in 0..5 {
-                    all.push(drawn(classes, nodes, work, seed));
-                }
+    let sets: [&[&str]; 7] = [
+        &EVERY,
+        &ALL,
+        &["partition"],
+        &["kill"],
+        &["pause"],
+        &["kill", "pause"],
+        &["pause", "partition"],
+    ];
+    for (classes, nodes) in
+        sets.into_iter().flat_map(|set| [2, 3, 4, 5, 7].map(|nodes| (set, nodes)))
+    {
+        for (seed, work) in (0..20).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
+            // Two nodes are too few for some classes.
+            let nodes = if classes == EVERY { nodes.max(3) } else { nodes };
+            let mut settings = Settings::new(classes, nodes, seconds(work), seed);
+            // A system that survives an outage also gets rounds without a majority.
+            settings.budget.crash = settings.budget.down;
+            for round in draw_rounds(&settings).unwrap() {
+                check(&settings, &round.schedule);
             }
         }
     }
-    all
 }
 
 /// Returns how much of the system an entry disables.
@@ -76,23 +77,6 @@ fn chooser(entry: &Entry, schedule: &Schedule) -> u64 {
 
 fn is_alone(class: &str) -> bool {
     !registry::by_name(class).expect("drawn from the registry").several_at_once()
-}
-
-#[test]
-fn every_class_comes_early_and_the_end_is_left_in_peace() {
-    each(|settings, schedule| {
-        for class in &settings.classes {
-            let first = schedule.entries.iter().find(|entry| &entry.fault == class);
-            let latest = first.expect("every class is there").trigger.latest();
-            // In a short run, the first fault of a class may be postponed until the budget has room
-            // for it.
-            let early = if settings.work <= seconds(10) { 9 } else { 8 };
-            assert!(latest <= settings.work * early / 10, "{class} at {latest:?}: {settings:?}");
-        }
-        let tail = seconds(1).max(settings.work / 20).min(settings.work / 4);
-        let end = schedule.entries.iter().map(Entry::latest_end).max().unwrap();
-        assert!(end <= settings.work - tail, "{end:?}: {settings:?}");
-    });
 }
 
 #[test]
@@ -131,7 +115,7 @@ fn the_budget_is_kept_at_every_moment() {
 }
 
 #[test]
-fn entries_are_in_order_and_last_as_long_as_they_should() {
+fn entries_are_numbered_and_last_as_long_as_they_should() {
     each(|_, schedule| {
         for (entry, id) in schedule.entries.iter().zip(1..) {
             assert_eq!(entry.id, id);
@@ -147,18 +131,7 @@ fn entries_are_in_order_and_last_as_long_as_they_should() {
                 assert!(armed + after < latest);
             }
         }
-
-        let starts = schedule.entries.iter().map(|entry| entry.trigger.earliest());
-        assert!(starts.is_sorted());
     });
-}
-
-#[test]
-fn thirty_seconds_hold_at_least_three_partitions() {
-    for (nodes, seed) in [3, 5, 7].into_iter().flat_map(|n| (0..20).map(move |seed| (n, seed))) {
-        let (_, schedule) = drawn(&["partition"], nodes, 30, seed);
-        assert!(schedule.entries.len() >= 3, "seed {seed}: {}", schedule.entries.len());
-    }
 }
 
 /// Every network fault that is drawn can be played and fits into the budget.
@@ -166,8 +139,8 @@ fn thirty_seconds_hold_at_least_three_partitions() {
 fn what_is_drawn_is_accepted() {
     let classes = ["partition", "slow", "flap", "unreachable", "client-cut"];
     for (nodes, seed) in [2, 3, 4, 5, 7].into_iter().flat_map(|n| (0..20).map(move |s| (n, s))) {
-        let (settings, schedule) = drawn(&classes, nodes, 60, seed);
-        for entry in &schedule.entries {
+        let (settings, entries) = drawn(&classes, nodes, 60, seed);
+        for entry in &entries {
             let fault = registry::by_name(&entry.fault).unwrap();
             assert_eq!(fault.check(entry, nodes, &settings.budget), Ok(()), "{entry:?}");
             assert!(load(entry, &settings).nodes() <= settings.budget.down, "{entry:?}");
@@ -215,9 +188,9 @@ fn drawn_rings_leave_a_node_that_can_lead() {
     let mut rings = 0;
     for (nodes, seed) in (3..=7).flat_map(|nodes| (0..60).map(move |seed| (nodes, seed))) {
         let names: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-        let (_, schedule) = drawn(&["partition"], names.len(), 60, seed);
+        let (_, entries) = drawn(&["partition"], names.len(), 60, seed);
         let is_ring = |entry: &&Entry| entry.shape == Some(PartitionShape::MajoritiesRing);
-        for entry in schedule.entries.iter().filter(is_ring) {
+        for entry in entries.iter().filter(is_ring) {
             let cut = PartitionShape::MajoritiesRing.links(&names, &[], &mut Random::new(seed, 1));
             let reach = |origin: &NodeId| {
                 let both = |other: &&NodeId| {
@@ -248,29 +221,25 @@ fn intensities_say_how_dense_a_class_is() {
     assert!(rare < usual && usual < dense, "{rare} {usual} {dense}");
 }
 
-/// Long schedules do not become sparse towards the end.
-#[test]
-fn a_schedule_of_a_day_is_as_dense_as_one_of_an_hour() {
-    let (_, hour) = drawn(&ALL, 5, 3600, 7);
-    let (_, day) = drawn(&ALL, 5, 24 * 3600, 7);
-    assert!(day.entries.len() > 20 * hour.entries.len(), "{}", day.entries.len());
-}
-
 #[test]
 fn one_seed_is_one_schedule() {
     let (settings, first) = drawn(&ALL, 5, 30, 7);
-    assert_eq!(first, schedule(&settings).unwrap());
+    assert_eq!(first, draw_entries(&settings));
     assert_ne!(first, drawn(&ALL, 5, 30, 8).1);
     let (_, other_order) = drawn(&["pause", "partition", "kill", "kill"], 5, 30, 7);
     assert_eq!(first, other_order, "the order in which classes are named means nothing");
     let text = serde_json::to_string(&first).unwrap();
-    assert_eq!(first, serde_json::from_str(&text).unwrap(), "and it survives its file");
+    assert_eq!(
+        first,
+        serde_json::from_str::<Vec<Entry>>(&text).unwrap(),
+        "and it survives its file"
+    );
 }
 
 #[test]
 fn what_cannot_bite_is_refused() {
     let error = |classes: &[&str], nodes, work| {
-        schedule(&Settings::new(classes, nodes, Duration::from_millis(work), 1)).unwrap_err()
+        draw_rounds(&Settings::new(classes, nodes, Duration::from_millis(work), 1)).unwrap_err()
     };
 
     assert_eq!(
@@ -278,14 +247,12 @@ fn what_cannot_bite_is_refused() {
         "`partition` would have no effect: a cluster of one node has no link to cut"
     );
     assert_eq!(error(&["partitoin"], 5, 30_000).to_string(), "unknown fault `partitoin`");
-    assert!(matches!(error(&ALL, 5, 500), ScheduleError::TooShort { classes: 3, .. }));
-    assert!(matches!(error(&ALL, 5, 0), ScheduleError::TooShort { .. }));
 
     let none =
         Settings { budget: Budget::default(), ..Settings::new(&["kill"], 5, seconds(30), 1) };
-    assert!(matches!(schedule(&none).unwrap_err(), ScheduleError::CannotBite { .. }));
-    assert_eq!(schedule(&Settings::new(&[], 5, seconds(30), 1)).unwrap(), Schedule::default());
-    assert_eq!(drawn(&["kill"], 1, 5, 1).1.classes(), ["kill"], "one node can be killed");
+    assert!(matches!(draw_rounds(&none).unwrap_err(), ScheduleError::CannotBite { .. }));
+    assert_eq!(draw_rounds(&Settings::new(&[], 5, seconds(30), 1)).unwrap(), []);
+    assert_eq!(drawn(&["kill"], 1, 5, 1).1[0].fault, "kill", "one node can be killed");
 }
 
 #[test]

@@ -68,9 +68,11 @@ async fn explore_with(
     let nodes = faults::Environment::nodes(environment).len();
     let mut settings = Settings::new(classes, nodes, Duration::from_secs(180), seed);
     settings.budget = environment.seen.lock().unwrap().budget.unwrap();
-    let mut options = RoundOptions::default();
-    options.election = Some(Duration::from_secs(1));
-    options.shuffles_opening = true;
+    let options = RoundOptions {
+        election: Some(Duration::from_secs(1)),
+        shuffles_opening: true,
+        ..RoundOptions::default()
+    };
     playback.election = options.election;
     playback.strikes_moments = true;
     playback.explores = true;
@@ -269,8 +271,7 @@ async fn with_leases_the_leader_is_silenced_in_each_way_for_longer_than_an_elect
     let mut environment = cluster(3, 3);
     environment.switched_off = &["drawn", "strike", "swap", "absence", "theme", "succession"];
     let classes = ["pause", "disk-hang", "partition"];
-    let mut playback = Playback::default();
-    playback.has_leases = true;
+    let playback = Playback { has_leases: true, ..Playback::default() };
     let receipts = explore_with(playback, &environment, &classes, 1).await;
     for class in classes {
         let long = receipts.iter().filter(|receipt| {

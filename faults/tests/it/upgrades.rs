@@ -3,7 +3,7 @@
 use crate::processes::FakeProcesses;
 use faults::{
     BoxFuture, Entry, Environment, EnvironmentError, Nemesis, ObservedProcess, ObservedVersion,
-    Receipt, Round, Schedule, Settings, Upgrades,
+    Playback, Receipt, Round, RoundOptions, Schedule, Settings, Upgrades,
 };
 use history::NodeId;
 use serde_json::json;
@@ -85,10 +85,18 @@ async fn a_node_that_reports_its_old_version_was_not_upgraded() {
 #[tokio::test(start_paused = true)]
 async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
     let settings = Settings::new(&["slow"], 3, Duration::from_secs(30), 1);
-    for rounds in [Round::paced(&settings).unwrap(), Vec::new()] {
+    for rounds in [Round::draw(&settings, &RoundOptions::default()).unwrap(), Vec::new()] {
         let mut environment = FakeProcesses::new(3, true);
         environment.variants.steps = [5, 10, 15].map(|id| step(id, "one", false)).into();
-        let played = Nemesis::play_rounds(&rounds, settings.work, &environment, pending()).await;
+        let played = Nemesis::play_drawn(
+            &rounds,
+            &settings,
+            Playback::default(),
+            &environment,
+            |_| pending(),
+            pending(),
+        )
+        .await;
 
         let (steps, others): (Vec<_>, Vec<_>) =
             played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");

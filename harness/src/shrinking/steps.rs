@@ -235,7 +235,7 @@ fn load(load: faults::LoadChange) -> String {
         faults::LoadMix::Growth => "mostly writes, also of new keys,",
         faults::LoadMix::Drain => "their operations, with as many removals as possible,",
         faults::LoadMix::OneKey => "operations on one key",
-        _ => "their operations",
+        faults::LoadMix::Usual => "their operations",
     };
 
     let mut parts = vec![format!(
@@ -243,7 +243,7 @@ fn load(load: faults::LoadChange) -> String {
         load.speedup
     )];
     // Equal weights are not worth a mention.
-    if let Some(faults::LoadWeights { read, write, cas, delete, .. }) = load.weights
+    if let Some(faults::LoadWeights { read, write, cas, delete }) = load.weights
         && [write, cas, delete] != [read; 3]
     {
         parts.push(format!(

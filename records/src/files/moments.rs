@@ -98,7 +98,7 @@ fn read_file<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ResultsError
 
 /// Returns the moments of a run, or `None` if it watched none.
 pub fn read(folder: &RunFolder) -> Result<Option<MomentLog>, ResultsError> {
-    read_file(&folder.root().join(NAME))
+    Ok(read_file(&folder.root().join(NAME))?.map(faults::migrate::moment_log))
 }
 
 pub fn write(folder: &RunFolder, log: &MomentLog) -> Result<(), ResultsError> {

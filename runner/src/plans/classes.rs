@@ -227,7 +227,7 @@ pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<()
 /// Checks that the states which `fault` restores, if any, can be compared with a history of this workload.
 fn check_workload(fault: &dyn Fault, workload: &str) -> Result<(), String> {
     match why_not_compared(workload) {
-        Some(why) if fault.needs_backups() => Err(why),
+        Some(why) if fault.power() == faults::Capability::Backups => Err(why),
         _ => Ok(()),
     }
 }

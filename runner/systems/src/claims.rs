@@ -45,7 +45,7 @@ pub struct FaultProfile {
     pub second_log: Option<&'static str>,
     /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
     pub is_set_up_durable: bool,
-    /// Backs the system up and restores it, if it can.
+    /// Backs the system up and restores it. A system with [`Capability::Backups`] needs this.
     pub try_backup: Option<TryBackup>,
 }
 
@@ -91,9 +91,6 @@ impl FaultProfile {
     pub fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
         if fault.is_own() {
             return None;
-        }
-        if fault.needs_backups() && self.try_backup.is_none() {
-            return Some(format!("the harness cannot back it up (system `{system}`)"));
         }
         // The last reason counts, because no claim in a file removes an obstacle that was found later.
         if let Some((_, why)) = self.impossible.iter().rfind(|(class, _)| *class == fault.name()) {

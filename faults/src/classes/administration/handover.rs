@@ -43,13 +43,8 @@ macro_rules! handover_class {
                 $step.to_owned()
             }
 
-            /// The new group begins with a snapshot of the keys. See also [`Fault::needs_shards`].
             fn power(&self) -> Capability {
-                Capability::Snapshot
-            }
-
-            fn needs_shards(&self) -> bool {
-                true
+                Capability::Shards
             }
 
             fn is_core(&self) -> bool {

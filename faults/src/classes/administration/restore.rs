@@ -59,13 +59,8 @@ impl Fault for Restore {
         "take backups from NODES for TIME, and restore each as a new cluster".to_owned()
     }
 
-    /// A backup is a snapshot that leaves the node. See also [`Fault::needs_backups`].
     fn power(&self) -> Capability {
-        Capability::Snapshot
-    }
-
-    fn needs_backups(&self) -> bool {
-        true
+        Capability::Backups
     }
 
     fn is_examination(&self) -> bool {

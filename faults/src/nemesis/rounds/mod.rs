@@ -50,7 +50,6 @@ const FULL_SPEED: NonZeroU8 = NonZeroU8::new(10).expect("it is not zero");
 
 /// How rounds are fitted to the system while they are played. By default they keep their times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Playback {
     /// Whether the times are scaled to the longer of the stated and the measured failover time.
     pub is_scaled: bool,
@@ -202,31 +201,6 @@ impl Nemesis {
             played.unhealed.extend(round.unhealed);
         }
         played
-    }
-
-    /// Like [`Self::play_drawn`], for rounds that keep their times.
-    pub async fn play_rounds(
-        rounds: &[Round],
-        work: Duration,
-        environment: &dyn Environment,
-        stop: impl Future<Output = ()> + Send,
-    ) -> PlayedSchedule {
-        let settings = Settings::new(&[], environment.nodes().len(), work, 0);
-        Self::play_drawn(rounds, &settings, Playback::default(), environment, |_| pending(), stop)
-            .await
-    }
-
-    /// Like [`Self::play_drawn`], for rounds that are scaled to the longer of the `stated` and the measured failover time.
-    pub async fn play_paced<F: Future<Output = Option<Duration>> + Send>(
-        rounds: &[Round],
-        settings: &Settings,
-        stated: Option<Duration>,
-        environment: &dyn Environment,
-        await_takeover: impl Fn(NodeId) -> F + Send + Sync,
-        stop: impl Future<Output = ()> + Send,
-    ) -> PlayedSchedule {
-        let playback = Playback { is_scaled: true, failover: stated, ..Playback::default() };
-        Self::play_drawn(rounds, settings, playback, environment, await_takeover, stop).await
     }
 }
 

@@ -138,7 +138,6 @@ pub struct PartReply {
 
 /// What one part has received over the trunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Reception {
     /// The number of the part.
     pub part: u16,

@@ -62,7 +62,6 @@ pub struct Round {
 
 /// How rounds are fitted to a system. The default suits one group of nodes with a leader and unknown timeouts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a system")]
 pub struct RoundOptions {
     /// The shortest election timeout, to which all times are scaled. If it is unknown, the times suit a failover of

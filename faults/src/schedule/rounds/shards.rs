@@ -186,7 +186,13 @@ mod tests {
         let classes: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
         for nodes in 4..=7 {
             let settings = Settings::new(&classes, nodes, Duration::from_secs(30), 1);
-            let drawn = Round::with_shards(&settings, Duration::from_millis(90)).unwrap();
+            let options = RoundOptions {
+                election: Some(Duration::from_millis(90)),
+                has_shards: true,
+                skips_opening: true,
+                ..RoundOptions::default()
+            };
+            let drawn = Round::draw(&settings, &options).unwrap();
             for recipe in RECIPES {
                 let round = drawn.iter().find(|round| round.name == recipe.name).unwrap();
                 assert_eq!(round.schedule.entries.len(), recipe.steps.len(), "{round:?}");

@@ -239,8 +239,6 @@ fn spawn_nemesis(
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
     let rounds = run.plan.rounds.clone();
-    let repeats = run.plan.repeat_ineffective;
-    let budget = run.plan.fault_budget;
 
     let mut playback = run.plan.playback();
     let settings = run.plan.schedule_settings();
@@ -272,8 +270,6 @@ fn spawn_nemesis(
         let played = if has_rounds {
             let takeover = |node| hooks.await_takeover(node);
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, stop).await
-        } else if repeats {
-            Nemesis::play_repeating(&schedule, &budget, &environment, stop).await
         } else {
             Nemesis::play(&schedule, &environment, stop).await
         };

@@ -1,7 +1,7 @@
 //! The recorded facts that the checks read.
 
 use crate::verdicts::document::Overlap;
-use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
+use faults::{Capability, Cause, Fault, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
@@ -209,7 +209,7 @@ impl<'a> Facts<'a> {
 
 /// Returns whether faults of this class hand keys over to another shard.
 pub fn is_handover(class: &str) -> bool {
-    registry::by_name(class).is_some_and(Fault::needs_shards)
+    registry::needs(class, Capability::Shards)
 }
 
 /// Returns when the client got an answer or gave up.

@@ -480,8 +480,8 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
         Box::pin(self.join(node, JoinAs::Voter))
     }
 
-    fn timed_out_changes(&self, nodes: &[NodeId]) -> Option<usize> {
-        Some(self.timed_out.lock().iter().filter(|node| nodes.contains(node)).count())
+    fn timed_out_changes(&self, nodes: &[NodeId]) -> usize {
+        self.timed_out.lock().iter().filter(|node| nodes.contains(node)).count()
     }
 
     fn transfer(&self, to: NodeId) -> BoxFuture<'_, Result<Handover, EnvironmentError>> {

@@ -185,14 +185,16 @@ fn max_message_bytes(spec: &NodeSpec) -> u64 {
 }
 
 fn profile() -> Profile {
-    use Capability::{Clock, Cut, Disk, Kill, Membership, Message, Pause, Snapshot, Transfer};
+    use Capability::{
+        Backups, Clock, Cut, Disk, Kill, Membership, Message, Pause, Snapshot, Transfer,
+    };
     let about = "the Raft key-value cluster of this workspace, one `harness node` process a node";
     let heartbeat = Duration::from_millis(15);
     let election = Duration::from_millis(45);
 
     let mut faults = FaultProfile::default();
     faults.capabilities =
-        vec![Cut, Kill, Pause, Membership, Transfer, Snapshot, Disk, Clock, Message];
+        vec![Cut, Kill, Pause, Membership, Transfer, Snapshot, Backups, Disk, Clock, Message];
     // This leaves time for a slow machine, a long log and a few failed elections.
     faults.recovery = Recovery::claimed(Duration::from_secs(30), 100);
     faults.try_backup = Some(backup::try_backup);

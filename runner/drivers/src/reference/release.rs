@@ -26,6 +26,7 @@ impl Release {
     pub(super) fn new(program: PathBuf) -> Self {
         let mut profile = super::profile();
         profile.scaling = None;
+        profile.faults.capabilities.retain(|capability| *capability != faults::Capability::Backups);
         profile.faults.try_backup = None;
         profile.nodes.program = Some(program.clone());
         profile.nodes.can_run_on_hosts = false;

@@ -10,7 +10,7 @@ fn all() -> Vec<String> {
     let classes = faults::registry::all().iter();
     let classes = classes.filter(|fault| {
         !fault.needs_packets()
-            && !fault.needs_shards()
+            && fault.power() != faults::Capability::Shards
             && !["message", "truncate", "upgrade"].contains(&fault.name())
     });
     classes.map(|fault| fault.name().to_owned()).collect()

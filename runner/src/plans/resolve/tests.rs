@@ -254,7 +254,9 @@ fn what_is_wrong_is_said() {
 fn a_schedule_comes_back_from_a_file() {
     let mut drawn = resolve("--faults kill --time 20s").unwrap();
     let rounds = std::mem::take(&mut drawn.rounds);
-    drawn.schedule = faults::Schedule::of_rounds(&rounds, &drawn.schedule_settings());
+    let mut kill = rounds[0].schedule.entries[0].clone();
+    kill.trigger = faults::Trigger::At { time: std::time::Duration::from_secs(5) };
+    drawn.schedule.entries.push(kill);
     let file = tempfile::NamedTempFile::new().unwrap();
     serde_json::to_writer(file.as_file(), &drawn.schedule).unwrap();
     let path = file.path().display();

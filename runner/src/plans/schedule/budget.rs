@@ -45,7 +45,7 @@ pub(in crate::plans) fn check_round(
 #[cfg(test)]
 mod tests {
     use super::check;
-    use faults::{Budget, Schedule, Settings, schedule};
+    use faults::{Budget, Round, RoundOptions, Schedule, Settings};
     use serde_json::json;
     use std::time::Duration;
 
@@ -58,16 +58,19 @@ mod tests {
     }
 
     #[test]
-    fn drawn_schedules_keep_the_budget() {
+    fn drawn_rounds_keep_the_budget() {
         let every: Vec<&str> = faults::registry::all().iter().map(|fault| fault.name()).collect();
         let few = ["kill", "partition", "pause"];
         for (nodes, classes) in [(3, &few[..]), (9, &few), (3, &every), (5, &every), (7, &every)] {
             for (seed, seconds) in (0..10).zip([60, 120].into_iter().cycle()) {
                 let work = Duration::from_secs(seconds);
-                let settings = Settings::new(classes, nodes, work, seed);
-                let drawn = schedule(&settings).unwrap();
-                let checked = check(&drawn, nodes, &settings.budget);
-                assert_eq!(checked, Ok(()), "{nodes} nodes, {seconds} s, seed {seed}");
+                let mut settings = Settings::new(classes, nodes, work, seed);
+                // A system that survives an outage also gets rounds without a majority.
+                settings.budget.crash = nodes - 1;
+                for round in Round::draw(&settings, &RoundOptions::default()).unwrap() {
+                    let checked = check(&round.schedule, nodes, &settings.budget);
+                    assert_eq!(checked, Ok(()), "{nodes} nodes, {seconds} s, seed {seed}");
+                }
             }
         }
     }

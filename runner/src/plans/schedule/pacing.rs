@@ -18,20 +18,21 @@ impl Plan {
     /// Returns the pacing in the form that the nemesis takes.
     pub fn playback(&self) -> Playback {
         let pacing = self.pacing;
-        let mut playback = Playback::default();
-        playback.is_scaled = pacing.scales_rounds;
-        playback.failover = pacing.failover;
-        playback.fits_classes = pacing.fits_classes;
-        playback.strikes_moments = pacing.strikes_moments;
-        playback.explores = pacing.explores;
-        playback.may_omit = pacing.may_omit;
-        playback.keeps_rate = pacing.keeps_rate;
-        playback.keeps_keys = pacing.keeps_keys;
-        playback.keeps_spelling = pacing.keeps_spelling;
-        playback.failover_limit = self.failover_limit();
-        playback.deadline = self.deadline;
-        playback.is_whole_at_start = self.is_whole_at_start();
-        playback
+        Playback {
+            is_scaled: pacing.scales_rounds,
+            failover: pacing.failover,
+            fits_classes: pacing.fits_classes,
+            strikes_moments: pacing.strikes_moments,
+            explores: pacing.explores,
+            may_omit: pacing.may_omit,
+            keeps_rate: pacing.keeps_rate,
+            keeps_keys: pacing.keeps_keys,
+            keeps_spelling: pacing.keeps_spelling,
+            failover_limit: self.failover_limit(),
+            deadline: self.deadline,
+            is_whole_at_start: self.is_whole_at_start(),
+            ..Playback::default()
+        }
     }
 
     /// Returns whether some load of the run may ask the clients for other spellings.

@@ -141,13 +141,14 @@ impl Plan {
         }
 
         let scales_rounds = !profile.nodes.takes_settings && self.nodes > 1;
-        let mut options = RoundOptions::default();
-        options.election = profile.nodes.takes_settings.then_some(self.election);
-        options.is_leaderless = profile.is_leaderless;
-        options.has_shards = self.shards.is_some();
-        options.uses_udp = profile.uses_udp;
-        options.skips_opening = is_fast;
-        options.shuffles_opening = wants_to_explore(request, system, self.seed);
+        let options = RoundOptions {
+            election: profile.nodes.takes_settings.then_some(self.election),
+            is_leaderless: profile.is_leaderless,
+            has_shards: self.shards.is_some(),
+            uses_udp: profile.uses_udp,
+            skips_opening: is_fast,
+            shuffles_opening: wants_to_explore(request, system, self.seed),
+        };
         self.rounds = Round::draw(&self.schedule_settings(), &options)
             .map_err(|error| Failure::usage(error.to_string()))?;
 

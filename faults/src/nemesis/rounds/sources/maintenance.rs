@@ -20,8 +20,7 @@ const ARMED: usize = 2;
 
 /// Returns whether a class asks a node for work beside its service, as a snapshot and most own faults do.
 pub(super) fn is_maintenance(fault: &dyn Fault) -> bool {
-    fault.power() == Capability::Snapshot
-        && !(fault.takes_down() || fault.needs_backups() || fault.needs_shards())
+    fault.power() == Capability::Snapshot && !fault.takes_down()
 }
 
 #[derive(Default)]

@@ -31,7 +31,6 @@ impl Condition {
     pub(super) fn of(class: &str) -> Self {
         match registry::by_name(class).map(|fault| (fault, fault.power())) {
             _ if class == OwnClass::WIPE || class == Upgrade.name() => Self::Survivor,
-            Some((fault, _)) if fault.needs_shards() => Self::Write,
             Some((fault, _)) if fault.damages_files() => Self::Survivor,
             Some((_, Capability::Membership)) => Self::Survivor,
             Some((_, Capability::Cut | Capability::Message | Capability::Clock)) => Self::Overlap,

@@ -63,6 +63,7 @@ fn profile() -> Profile {
     let election = Duration::from_millis(90);
     profile.nodes.fastest_timing = Some(Timing { heartbeat, election });
     profile.clients.has_leases = false;
+    profile.faults.capabilities.push(faults::Capability::Shards);
     profile.faults.second_log = Some("shards-");
     profile.faults.impossible.push((class_name::RESTORE, "a cluster with shards refuses backups"));
     profile.shards = Some(ShardCalls {

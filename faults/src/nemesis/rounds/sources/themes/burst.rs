@@ -223,8 +223,11 @@ impl<'a, 'run> Burst<'a, 'run> {
         const SHORTEST_CRASH: Duration = BRIEF;
         const SHORTEST_OTHER_FAULT: Duration = LEAD_IN;
 
-        // A snapshot or a transfer does its work when it is injected, so it need not last long.
-        let is_command = matches!(action.power(), Capability::Snapshot | Capability::Transfer);
+        // A command, such as a snapshot or a transfer, does its work when it is injected, so it need not last long.
+        let is_command = matches!(
+            action.power(),
+            Capability::Snapshot | Capability::Backups | Capability::Shards | Capability::Transfer
+        );
         let longest = match self.entries.first() {
             _ if is_command => LONGEST_COMMAND,
             Some(outer) => outer.duration,
