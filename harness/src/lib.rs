@@ -46,6 +46,7 @@
 //! | part | answers |
 //! |---|---|
 //! | `engine` | how does a plan become a verdict |
+//! | `migrate` | how are the files of earlier releases loaded |
 //! | `exact` | how does a run take place in an emulated machine |
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
@@ -70,6 +71,7 @@ mod batch;
 mod commands;
 mod engine;
 mod exact;
+mod migrate;
 mod nights;
 mod runs;
 mod scaffold;

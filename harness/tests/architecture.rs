@@ -333,6 +333,7 @@ const PARTS: [(&str, &[&str]); 3] = [
     (
         "harness",
         &[
+            "migrate",
             "engine",
             "exact",
             "store",
@@ -368,12 +369,6 @@ fn the_parts_of_the_program_depend_in_one_direction() {
             forbid(&format!("{name}/src/{part}"), &words, &[], &why);
         }
     }
-}
-
-#[test]
-fn only_released_code_knows_symptoms() {
-    let why = "a failure has a signature and former ids; symptoms only keep old ids working";
-    forbid("harness/src", &["Symptom"], &["harness/src/nights/released"], why);
 }
 
 #[test]

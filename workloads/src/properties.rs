@@ -136,8 +136,6 @@ pub enum Culprit {
     Last,
     /// The last answer of this function.
     LastOf(&'static str),
-    /// The last operation that the violation names in a sentence that begins with "But".
-    Contradicting,
 }
 
 /// Which parts of a workload's answers reveal the state.

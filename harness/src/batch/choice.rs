@@ -14,8 +14,7 @@ pub(crate) fn choose_failure<'a>(
         return Err(Failure::usage("it has no failure to repeat").hint(hint));
     };
     let Some(typed) = typed else { return Ok(gravest) };
-    let is_named =
-        |failure: &&DistinctFailure| failure.id().starts_with(typed) || failure.has_id(typed);
+    let is_named = |failure: &&DistinctFailure| failure.id().starts_with(typed);
     let matching = Vec::from_iter(failures.iter().filter(is_named));
     let amount = match matching[..] {
         [failure] => return Ok(failure),

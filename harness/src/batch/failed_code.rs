@@ -4,7 +4,6 @@
 
 use crate::exact::{CodeCopy, TestedFiles};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::failures;
 use records::record::read_json;
 use records::{RunFolder, write_json};
 use runner::plans::Plan;
@@ -35,7 +34,7 @@ fn read(run: &RunFolder) -> Option<TestedRecord> {
 ///
 /// Errors are only logged. Without the record or the copy, `retest` tells the user to measure the old code.
 pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument, started: SystemTime) {
-    if failures(document).is_empty() || is_trial(run) {
+    if document.failures.is_empty() || is_trial(run) {
         return;
     }
     let Some(directory) = plan.directory() else { return };
@@ -69,7 +68,7 @@ fn is_trial(run: &RunFolder) -> bool {
     })
 }
 
-/// Returns the version that a failed run has tested. Runs of release 0.8.0 or earlier have none.
+/// Returns the version that a failed run has tested, if it has recorded that.
 pub(crate) fn version(run: &RunFolder) -> Option<String> {
     Some(read(run)?.version)
 }

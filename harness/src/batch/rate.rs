@@ -1,28 +1,16 @@
 //! How often a failure occurs, and how many passing runs show that it has stopped.
 
+use crate::migrate;
 use reader::verdicts::failures::DistinctFailure;
-use reader::verdicts::judging;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
-use records::record::read_json;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// How many of the `runs` had one particular failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FailureRate {
     pub(crate) failures: usize,
     pub(crate) runs: usize,
-}
-
-/// The contents of `rate.json`, which earlier releases wrote in place of `trials.jsonl`.
-#[derive(Deserialize)]
-struct RateFile {
-    /// The rate of the failure that was seen most often. The oldest files have no other.
-    #[serde(flatten)]
-    commonest: FailureRate,
-    #[serde(default)]
-    by_id: BTreeMap<String, FailureRate>,
 }
 
 /// Says how many runs of a failure have only a symptom that is counted under it. `None` if there is no such run.
@@ -63,16 +51,9 @@ impl FailureRate {
         remaining.map(|runs| runs as f64 / (runs as f64 + passes as f64)).product()
     }
 
-    /// Reads the rate of a run's failure from its `rate.json`. It has no runs if none was recorded.
+    /// Reads the rate of a run's failure that is stored without its trials. It has no runs if there is none.
     pub(crate) fn read(folder: &RunFolder, failure: &DistinctFailure) -> Self {
-        let file = read_json::<RateFile>(&folder.rate_json(), "rate", 1).present();
-        let Some(RateFile { commonest, by_id }) = file else { return Self::default() };
-        // A rate without an id could belong to any of several failures.
-        if by_id.is_empty() && judging::read_failures(folder).len() == 1 {
-            return commonest;
-        }
-        let own = by_id.into_iter().find(|(id, _)| failure.has_id(id));
-        own.map(|(_, rate)| rate).unwrap_or_default()
+        migrate::failure_rate(folder, failure).unwrap_or_default()
     }
 }
 

@@ -8,7 +8,7 @@ use super::{CopyTrials, FailureRate, Likeness, Played, failed_code};
 use crate::exact::TestedFiles;
 use reader::output::terminal::announce;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::failures::{DistinctFailure, Reach};
 use reader::verdicts::judging;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::{LineFile, Record, RunFolder};
@@ -90,7 +90,7 @@ impl TrialLog {
             }
             Err(_) => std::path::absolute(trial.root()).unwrap_or_default(),
         };
-        let others = found.iter().filter(|other| !other.shares_id(failure));
+        let others = found.iter().filter(|other| other.id() != failure.id());
         let beside = others.map(DistinctFailure::id).collect();
 
         let trial = KeptTrial { outcome, run, beside, ..self.untested(failure, setup) };
@@ -211,7 +211,7 @@ impl KeptTrials {
         later.sort_by_key(|trial| !originals.contains(&trial.version));
 
         let mut trials = Vec::from_iter(earlier.into_iter().chain(later));
-        trials.retain(|trial| failure.has_id(&trial.failure));
+        trials.retain(|trial| trial.failure == failure.id());
         let replay_count = trials.iter().filter(|trial| trial.setup.is_own_plan()).count();
         let has_schedules = trials
             .iter()
@@ -390,7 +390,7 @@ impl SeriesTrials {
         let reach = Reach::of(document);
         let reach = if self.is_cut_short { reach.cut_short() } else { reach };
         group.runs.push((folder.clone(), reach));
-        group.seek(folder, &failures(document));
+        group.seek(folder, &document.failures);
 
         for (failed, sought, told) in &mut group.sought {
             let log = self.log.get_or_insert_with(|| TrialLog::new(plan));

@@ -3,7 +3,7 @@
 //! That load comes before the planned time, so the plan lacks it. It can cause a failure, so a replay plays it too.
 
 use super::phases::overload;
-use reader::verdicts::judging;
+use crate::migrate;
 use records::record::read_json;
 use records::values::duration::as_text;
 use records::{ResultsError, RunFolder, write_json};
@@ -40,18 +40,13 @@ pub(super) fn write(run: &RunFolder, periods: Vec<RatePeriod>) -> Result<(), Res
 
 /// Returns what a run played before its planned time. Empty if its rate was fixed.
 pub(crate) fn read(run: &RunFolder) -> Vec<RatePeriod> {
-    match read_json::<RatesFile>(&path(run), "rates", FORMAT).present() {
-        Some(file) => file.periods,
-        None => from_warning(run).unwrap_or_default(),
+    if let Some(file) = read_json::<RatesFile>(&path(run), "rates", FORMAT).present() {
+        return file.periods;
     }
-}
-
-/// Release 0.8.0 recorded a lowered rate only in a warning.
-fn from_warning(run: &RunFolder) -> Option<Vec<RatePeriod>> {
-    let document = judging::read_verdict(run)?;
-    let mut warnings = document.checks.iter().flat_map(|check| &check.warnings);
-    let (planned, last) = warnings.find_map(|warning| records::released::lowered_rate(warning))?;
-    Some(overload::longest_search(planned, last))
+    match migrate::lowered_rate(run) {
+        Some((planned, last)) => overload::longest_search(planned, last),
+        None => Vec::new(),
+    }
 }
 
 /// Returns the rates that a run tried in turn. Empty if it kept one rate.

@@ -5,7 +5,6 @@ use super::record::RunRecord;
 use faults::{Fault, Kill, Partition, Pause};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::Reach;
 use std::collections::BTreeSet;
 
 /// The tested classes, each with the index of its combination.
@@ -74,7 +73,7 @@ fn lacks_failover<'a>(runs: impl Iterator<Item = &'a RunRecord>) -> bool {
     for run in runs {
         let can_depose = [Partition.name(), Kill.name(), Pause.name()];
         let has_deposed = can_depose.iter().any(|class| run.effective_classes.contains(*class));
-        match run.reach.as_ref().and_then(Reach::failover) {
+        match run.reach.failover() {
             Some(true) => return false,
             Some(false) => has_waited_in_vain |= has_deposed,
             None => {}

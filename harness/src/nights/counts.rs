@@ -6,7 +6,6 @@ use super::journal::NightJournal;
 use super::record::RunRecord;
 use crate::batch::{KeptTrial, Likeness, Played};
 use reader::verdicts::failures::FailureKind;
-use reader::verdicts::judging;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::RunFolder;
 use serde::Serialize;
@@ -95,16 +94,11 @@ pub(super) fn has_passed(
     group: &FailureGroup<'_>,
     sought: &SoughtFailure,
 ) -> bool {
-    let example = group.example();
     let failure = &group.failure;
-    let is_of_whole_check =
-        failure.signature.kind == FailureKind::Undecided || example.is_converted();
-    let Some(reach) = run.reach.as_ref().filter(|_| !is_of_whole_check) else {
+    if failure.signature.kind == FailureKind::Undecided {
         return run.has_passed(&failure.check);
-    };
-    // The record may know former ids that the journal lacks.
-    sought.outcome(reach, None) == TrialOutcome::Passed
-        && run.failures.iter().all(|own| !own.failure.shares_id(failure))
+    }
+    sought.outcome(&run.reach, None) == TrialOutcome::Passed
 }
 
 /// Returns the runs that are like the one in `folder`, of its night and of earlier nights with the same files. Returns
@@ -127,21 +121,11 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
     for night in earlier.iter().chain([&own_night]) {
         let is_alike = |run: &&RunRecord| played(night, run).is_like(&played(&own_night, own));
         for run in night.runs.iter().filter(is_alike) {
-            let run_folder = night.run_folder(run);
-            let outcome = match &run.reach {
-                Some(reach) => sought.outcome(reach, None),
-                // The journals of earlier releases have no ids, so the folder is read.
-                None if sought.failure.among(&judging::read_failures(&run_folder)).is_some() => {
-                    TrialOutcome::Failed
-                }
-                None if run.has_passed(&sought.failure.check) => TrialOutcome::Passed,
-                None => TrialOutcome::Untested,
-            };
             trials.push(KeptTrial {
                 failure: sought.failure.id(),
-                outcome,
+                outcome: sought.outcome(&run.reach, None),
                 version: header.files.clone(),
-                run: run_folder.root().to_owned(),
+                run: night.run_folder(run).root().to_owned(),
                 is_overtaken: false,
                 beside: run.failures.iter().map(|recorded| recorded.failure.id()).collect(),
                 setup: Played::default(),

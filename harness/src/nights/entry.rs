@@ -13,20 +13,19 @@ const KEYS: [&str; 4] = ["id", "reason", "log", "fault"];
 pub(crate) type KnownEntries = BTreeMap<KnownEntry, String>;
 
 /// Which failures an entry accepts.
-///
-/// A journal holds an entry as one string. Without conditions that is the id. With conditions it is a list in JSON, which
-/// an earlier release takes for an id that no failure has.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
 pub(crate) struct KnownEntry {
     pub(super) id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) log: Option<LogPattern>,
     /// The class of faults that the failure's window must have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fault: Option<String>,
 }
 
 /// A regular expression, in which `^` and `$` are the ends of a line.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub(super) struct LogPattern(String);
 
 impl KnownEntry {
@@ -47,33 +46,35 @@ impl KnownEntry {
     }
 }
 
-impl From<&str> for KnownEntry {
-    /// Returns the entry for an id, without conditions.
-    fn from(id: &str) -> Self {
-        Self { id: id.to_owned(), log: None, fault: None }
+/// Stores [`KnownEntries`] as a list of tables, as a plan has them.
+pub(super) mod as_list {
+    use super::{KnownEntries, KnownEntry};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Listed<E, R> {
+        #[serde(flatten)]
+        entry: E,
+        reason: R,
+    }
+
+    pub(crate) fn serialize<S: Serializer>(known: &KnownEntries, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(known.iter().map(|(entry, reason)| Listed { entry, reason }))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<KnownEntries, D::Error> {
+        let list = Vec::<Listed<KnownEntry, String>>::deserialize(from)?;
+        Ok(list.into_iter().map(|Listed { entry, reason }| (entry, reason)).collect())
     }
 }
 
-impl From<KnownEntry> for String {
-    fn from(entry: KnownEntry) -> Self {
-        if !entry.has_conditions() {
-            return entry.id;
-        }
-        serde_json::json!([entry.id, entry.log.as_ref().map(LogPattern::text), entry.fault])
-            .to_string()
-    }
-}
-
-impl TryFrom<String> for KnownEntry {
+impl TryFrom<String> for LogPattern {
     type Error = Failure;
 
     fn try_from(text: String) -> Result<Self, Failure> {
-        match serde_json::from_str::<(String, Option<String>, Option<String>)>(&text) {
-            Ok((id, log, fault)) => {
-                Ok(Self { id, log: log.as_deref().map(LogPattern::new).transpose()?, fault })
-            }
-            Err(_) => Ok(Self::from(text.as_str())),
-        }
+        Self::new(&text)
     }
 }
 

@@ -143,7 +143,7 @@ fn recall(steering: &mut BTreeMap<usize, Steering>, journal: &NightJournal, resu
     let previous =
         if plan.known.is_empty() { None } else { journal.earlier_nights(results).next() };
     for night in previous.iter().chain([journal]) {
-        for run in night.runs.iter().filter(|run| run.reach.is_some()) {
+        for run in &night.runs {
             let mut commands = plan.combinations.iter().map(|planned| &planned.command);
             let position = commands.position(|command| command == night.command(run));
             if let Some(steering) = position.and_then(|position| steering.get_mut(&position)) {

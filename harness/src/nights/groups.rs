@@ -9,7 +9,6 @@ use super::entry::KnownEntry;
 use super::journal::{Measurement, NightJournal};
 use super::plan::{NightPlan, short_hash, subject};
 use super::record::{RecordedFailure, RunRecord};
-use super::released;
 use faults::class_name;
 use reader::verdicts::Verdict;
 use reader::verdicts::failures::{DistinctFailure, FailureKind};
@@ -51,11 +50,8 @@ impl<'a> Occurrence<'a> {
         *self.counted_as != self.failure.signature.kind
     }
 
-    /// Returns whether the failure's window has a fault of this class. `None` if the record may be too old to tell.
+    /// Returns whether the failure's window has a fault of this class. `None` if the record does not tell.
     pub(super) fn has_fault(&self, class: &str) -> Option<bool> {
-        if self.is_converted() {
-            return None;
-        }
         match &self.failure.faults_in_window {
             Some(classes) => Some(classes.contains(class)),
             None if self.failure.faults_before.contains(class) => None,
@@ -92,7 +88,7 @@ impl<'a> Occurrence<'a> {
 pub(super) struct FailureGroup<'a> {
     /// The failure of the example, with the signature, the title and the gravity under which that is counted.
     pub(super) failure: DistinctFailure,
-    /// The id of the signature.
+    /// The id of `failure`.
     pub(super) id: String,
     /// The needed faults that the runs lacked, such as `-without-partition`.
     pub(super) lacked: String,
@@ -119,11 +115,12 @@ impl<'a> FailureGroup<'a> {
         }
 
         let subject = subject(occurrence.night.command(occurrence.run), &failure.check);
+        let id = failure.id();
         let mut lacked = String::new();
         let mut cause = None;
         // The first measured cause whose classes all came before the failure is its cause. The others go into its name.
         for measured in causes {
-            if measured.subject != subject || !failure.has_id(&measured.cause.id) {
+            if measured.subject != subject || measured.cause.id != id {
                 continue;
             }
             let needs = &measured.cause.needs;
@@ -133,7 +130,6 @@ impl<'a> FailureGroup<'a> {
             }
             lacked += &format!("-without-{}", needs.join("+"));
         }
-        let id = if occurrence.is_converted() { occurrence.converted_name() } else { failure.id() };
 
         let nights = vec![Vec::new(); journals.len()];
         let group = Self { failure, id, lacked, subject, cause, entry: None, nights };
@@ -151,23 +147,21 @@ impl<'a> FailureGroup<'a> {
         let plan = &tonight.header.plan;
         let entries = plan.known.keys().filter(|entry| entry.has_conditions());
         let (named, others): (Vec<_>, Vec<_>) =
-            entries.partition(|entry| self.is_named_by(entry, seen, plan));
+            entries.partition(|entry| self.is_named_by(entry, plan));
 
-        // What an old record does not tell counts for the entry, so that the failure keeps its past. Tonight it does not.
+        // What an earlier night has not recorded counts for the entry, so that the failure keeps its past. Tonight it does not.
         let is_past = !std::ptr::eq(seen.night, tonight);
         let has_fault = |entry: &KnownEntry| {
             let Some(class) = &entry.fault else { return true };
             seen.has_fault(class).unwrap_or(is_past)
                 && seen.recurs_only_with(&entry.listed_faults(&plan.known))
         };
-        let by_id = named.iter().find(|entry| {
-            // An id of an earlier release may cover several crashes, so it does not name this one.
-            let has_own_id = self.has_id_in(entry, &self.id, plan);
-            has_fault(entry) && seen.fits_log(entry, has_own_id).unwrap_or(is_past)
-        });
+        let by_id = named
+            .iter()
+            .find(|entry| has_fault(entry) && seen.fits_log(entry, true).unwrap_or(is_past));
         if by_id.is_some()
             || self.failure.signature.kind != FailureKind::Crash
-            || self.entry_in(plan, &self.id).is_some()
+            || self.entry_in(plan).is_some()
         {
             return by_id.copied();
         }
@@ -184,29 +178,9 @@ impl<'a> FailureGroup<'a> {
         })
     }
 
-    /// Returns whether an entry of `plan` has an id that the occurrence has or had, whatever its conditions.
-    pub(super) fn is_named_by(
-        &self,
-        entry: &KnownEntry,
-        seen: &Occurrence<'_>,
-        plan: &NightPlan,
-    ) -> bool {
-        let mut ids = std::iter::once(&self.id).chain(&seen.failure.former_ids);
-        ids.any(|id| self.has_id_in(entry, id, plan)) || released::has_id(seen, &entry.id)
-    }
-
-    fn has_id_in(&self, entry: &KnownEntry, id: &str, plan: &NightPlan) -> bool {
-        let is_short_form = entry.id == format!("{id}{}", self.lacked);
-        entry.id == self.full_id(id) || (is_short_form && self.is_only_subject_of(plan))
-    }
-
-    /// Returns the entries of `plan` whose conditions the occurrences fit, those without conditions last.
-    pub(super) fn fitting_entries<'p>(
-        &self,
-        plan: &'p NightPlan,
-    ) -> impl Iterator<Item = &'p KnownEntry> {
-        let own = self.entry.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
-        own.into_iter().chain(plan.known.keys().filter(|entry| !entry.has_conditions()))
+    /// Returns whether an entry of `plan` has the id of this failure, whatever its conditions.
+    pub(super) fn is_named_by(&self, entry: &KnownEntry, plan: &NightPlan) -> bool {
+        entry.id == self.full_id() || (entry.id == self.name() && self.is_only_subject_of(plan))
     }
 
     /// Returns the occurrences in the latest night that had any.
@@ -270,16 +244,14 @@ impl<'a> FailureGroup<'a> {
 
     /// Returns the id with which `plan` can list the failure. It names the subject if the plan has any other.
     pub(super) fn id_in(&self, plan: &NightPlan) -> String {
-        match self.example() {
-            example if example.is_converted() => example.converted_id(),
-            _ if self.is_only_subject_of(plan) => self.name(),
-            _ => self.full_id(&self.id),
-        }
+        if self.is_only_subject_of(plan) { self.name() } else { self.full_id() }
     }
 
-    /// Returns the entry with which `plan` lists the failure, if its signature has or had this `id`.
-    pub(super) fn entry_in<'p>(&self, plan: &'p NightPlan, id: &str) -> Option<&'p KnownEntry> {
-        self.fitting_entries(plan).find(|entry| self.has_id_in(entry, id, plan))
+    /// Returns the entry with which `plan` lists the failure. One whose conditions the occurrences fit is preferred.
+    pub(super) fn entry_in<'p>(&self, plan: &'p NightPlan) -> Option<&'p KnownEntry> {
+        let fitting = self.entry.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
+        let unconditional = plan.known.keys().filter(|entry| !entry.has_conditions());
+        fitting.into_iter().chain(unconditional).find(|entry| self.is_named_by(entry, plan))
     }
 
     pub(super) fn is_only_subject_of(&self, plan: &NightPlan) -> bool {
@@ -287,31 +259,16 @@ impl<'a> FailureGroup<'a> {
         combinations.all(|planned| subject(&planned.command, &self.failure.check) == self.subject)
     }
 
-    /// Returns the form of `id` that is valid in every plan.
-    fn full_id(&self, id: &str) -> String {
-        format!("{id}{}@{}", self.lacked, short_hash(&self.subject))
+    /// Returns the form of the id that is valid in every plan.
+    fn full_id(&self) -> String {
+        format!("{}@{}", self.name(), short_hash(&self.subject))
     }
 
     fn key(&self) -> GroupKey {
         // The crashes that fit one pattern are one failure, whatever their ids.
         let has_any_id = self.entry.is_some_and(|entry| entry.has_crash_pattern());
-        let id = if has_any_id { short_hash(&self.subject) } else { self.full_id(&self.id) };
+        let id = if has_any_id { short_hash(&self.subject) } else { self.full_id() };
         (self.failure.verdict, id, self.entry.cloned())
-    }
-
-    /// Returns whether an earlier release recorded this failure as `old`, whose own group would be `own`.
-    fn continues(&self, old: &Occurrence<'_>, own: &FailureGroup<'_>) -> bool {
-        if (self.failure.verdict, &self.subject) != (own.failure.verdict, &own.subject) {
-            return false;
-        }
-        if old.is_converted() {
-            return self.example().continues_converted(old);
-        }
-        let mut occurrences = self.nights.iter().flatten();
-        self.lacked == own.lacked
-            && occurrences.any(|seen| {
-                seen.failure.former_ids.contains(&own.id) && !seen.differs_from_old(old)
-            })
     }
 }
 
@@ -340,7 +297,7 @@ pub(super) fn group<'a>(
 ) -> Vec<FailureGroup<'a>> {
     let mut groups = BTreeMap::new();
     let group_of = |occurrence: &Occurrence<'a>| FailureGroup::new(occurrence, causes, journals);
-    // The newest night goes first, so that a failure in an old journal can join the one that continues it.
+    // The newest night goes first, so that a group takes its failure from its latest occurrence.
     for (index, night) in journals.iter().enumerate().rev() {
         let mut occurrences = Occurrence::all_in(night);
         // A missed write needs its neighbours in place. A report proves only the first failure of its run, and a short
@@ -357,8 +314,7 @@ pub(super) fn group<'a>(
         for occurrence in occurrences {
             let occurrence = under_neighbour(occurrence, &groups, index, group_of);
             let own = group_of(&occurrence);
-            let key = successor(&groups, &occurrence, &own, index).unwrap_or_else(|| own.key());
-            let runs = &mut groups.entry(key).or_insert(own).nights[index];
+            let runs = &mut groups.entry(own.key()).or_insert(own).nights[index];
             // A run counts only once for each failure.
             if runs.iter().all(|seen| !std::ptr::eq(seen.run, occurrence.run)) {
                 runs.push(occurrence);
@@ -377,7 +333,7 @@ fn under_neighbour<'a>(
     group_of: impl Fn(&Occurrence<'a>) -> FailureGroup<'a>,
 ) -> Occurrence<'a> {
     let plan = &occurrence.night.header.plan;
-    let is_listed = |group: &FailureGroup<'_>| group.entry_in(plan, &group.id).is_some();
+    let is_listed = |group: &FailureGroup<'_>| group.entry_in(plan).is_some();
     let neighbours = occurrence.failure.neighbours();
     if neighbours.is_empty() || is_listed(&group_of(&occurrence)) {
         return occurrence;
@@ -398,20 +354,4 @@ fn under_neighbour<'a>(
         }
     }
     occurrence
-}
-
-/// Returns the most frequent failure after the night at `index` that has taken the place of `old`, whose own group would
-/// be `own`.
-fn successor(
-    groups: &BTreeMap<GroupKey, FailureGroup<'_>>,
-    old: &Occurrence<'_>,
-    own: &FailureGroup<'_>,
-    index: usize,
-) -> Option<GroupKey> {
-    if !old.is_converted() && groups.contains_key(&own.key()) {
-        return None;
-    }
-    let later = |group: &FailureGroup<'_>| group.nights[index + 1..].iter().flatten().count();
-    let candidates = groups.values().filter(|group| later(group) > 0 && group.continues(old, own));
-    candidates.max_by_key(|group| later(group)).map(FailureGroup::key)
 }

@@ -7,11 +7,14 @@ use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
 use crate::args::Shard;
 use crate::batch::RunCommand;
+use crate::migrate;
+use reader::verdicts::Verdict;
 use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use records::{LineDamage, LineFile, Record, RunFolder, point_latest};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -19,8 +22,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The format version of the journal and of `night.json`.
-pub(crate) const FORMAT: u32 = 1;
+/// The format version of the journal.
+pub(crate) const FORMAT: u32 = 2;
 /// The subfolder of a night that holds its run folders.
 pub(crate) const RUNS: &str = "runs";
 /// How many earlier nights a night is usually compared with.
@@ -41,7 +44,7 @@ pub(crate) struct NightHeader {
     /// The commit of the working directory, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
-    /// A hash of the content of the tested files. Empty in old journals.
+    /// A hash of the content of the tested files. Empty if unknown.
     #[serde(default)]
     pub(crate) files: String,
     pub(crate) plan: NightPlan,
@@ -142,7 +145,7 @@ impl NightJournal {
         for run in self.runs.iter().filter(|run| !run.failures.is_empty()) {
             for cause in causes::read(&self.run_folder(run)) {
                 let mut failures = run.failures.iter().map(|recorded| &recorded.failure);
-                if let Some(failure) = failures.find(|failure| failure.has_id(&cause.id)) {
+                if let Some(failure) = failures.find(|failure| failure.id() == cause.id) {
                     let subject = subject(self.command(run), &failure.check);
                     found.push(Measurement { subject, run: run.folder.clone(), cause });
                 }
@@ -197,39 +200,43 @@ impl NightJournal {
         let path = folder.join(JOURNAL);
         let unreadable =
             |why: &str| Failure::usage(format!("cannot read {}: {why}", path.display()));
-        let mut lines = match LineFile::new(path.clone(), "night", FORMAT).open() {
+        let file = LineFile::new(path.clone(), "night", FORMAT);
+        let mut lines = match file.readable_from(migrate::journal::OLDEST_FORMAT).open() {
             Record::Present(lines) => lines,
             Record::Absent => return Err(unreadable("there is no such file")),
             Record::Unreadable(why) => return Err(unreadable(&why)),
         };
 
         // The header holds the plan, without which the other lines mean nothing.
-        let Some(header) = lines.header() else {
+        let Some(mut stored_header) = lines.header::<Value>() else {
             let problem = lines.damage().problem().unwrap_or_else(|| "is empty".to_owned());
             return Err(unreadable(&format!("it {problem}")));
         };
 
+        migrate::journal::header(&mut stored_header);
+        let header = NightHeader::deserialize(&stored_header)
+            .map_err(|error| unreadable(&format!("its first line is damaged: {error}")))?;
+
         let mut journal = Self::new(folder.to_owned(), header);
-        while let Some(line) = lines.next_value() {
-            match line {
-                JournalLine::Run(run) => match run.upgraded() {
-                    run if journal.can_have(&run) => journal.runs.push(run),
-                    run => {
-                        lines.reject(&format!("the run `{}` is not part of this night", run.folder))
-                    }
-                },
-                line => journal.apply(line),
+        while let Some(mut stored) = lines.next_value::<Value>() {
+            migrate::journal::line(&mut stored, &stored_header);
+            match JournalLine::deserialize(stored) {
+                Ok(JournalLine::Run(run)) if !journal.can_have(&run) => {
+                    lines.reject(&format!("the run `{}` is not part of this night", run.folder));
+                }
+                Ok(line) => journal.apply(line),
+                Err(error) => lines.reject(&error.to_string()),
             }
         }
         Ok((journal, lines.damage().clone()))
     }
 
-    /// Returns whether a run is in the plan, and its folder is a plain name.
+    /// Returns whether a run is in the plan, its folder is a plain name, and it has a failure if it is invalid.
     fn can_have(&self, run: &RunRecord) -> bool {
         run.id.combination < self.header.plan.combinations.len()
             && !run.folder.contains('/')
             && !run.folder.starts_with('.')
-            && run.findings().all(|finding| !finding.released.is_empty())
+            && (run.verdict != Verdict::Invalid || !run.failures.is_empty())
     }
 
     fn add_gap_for(&mut self, damage: &LineDamage) {
@@ -239,7 +246,7 @@ impl NightJournal {
 
     fn apply(&mut self, line: JournalLine) {
         match line {
-            JournalLine::Run(record) => self.runs.push(record.upgraded()),
+            JournalLine::Run(record) => self.runs.push(*record),
             JournalLine::Spent(spent) => self.spent = spent,
             JournalLine::Gap(why) => drop(self.gaps.insert(why)),
             JournalLine::End => self.has_ended = true,
@@ -349,7 +356,7 @@ pub(crate) fn unwritable(folder: &Path) -> impl Fn(io::Error) -> Failure {
 mod tests {
     use super::*;
 
-    const HEADER: &str = r#"{"night":1,"started":"2026-01-01T02:00:00.000Z","seed":"1","shard":{"number":1,"count":1},"programs":[],"plan":{"name":"plan","budget":null,"combinations":[]}}"#;
+    const HEADER: &str = r#"{"night":2,"started":"2026-01-01T02:00:00.000Z","seed":"1","shard":{"number":1,"count":1},"programs":[],"plan":{"name":"plan","budget":null,"combinations":[]}}"#;
 
     #[test]
     fn a_damaged_line_is_a_gap_and_a_torn_one_is_until_the_night_resumes() {

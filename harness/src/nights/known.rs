@@ -5,10 +5,7 @@
 
 use super::entry::KnownEntry;
 use super::groups::FailureGroup;
-use super::journal::NightJournal;
 use super::plan::NightPlan;
-use super::{former_crashes, released};
-use std::collections::BTreeSet;
 
 /// The entries of a plan that refer to one failure.
 #[derive(Debug, Default)]
@@ -21,13 +18,9 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// Looks a failure up in `plan`. The `journals` are sorted oldest first.
-    pub(super) fn new(
-        group: &FailureGroup<'_>,
-        plan: &'a NightPlan,
-        journals: &[&NightJournal],
-    ) -> Self {
-        let listing = Self::of_ids(group, plan, journals);
+    /// Looks a failure up in `plan`.
+    pub(super) fn new(group: &FailureGroup<'_>, plan: &'a NightPlan) -> Self {
+        let listing = Self::of_ids(group, plan);
         let has_pattern = listing.entries.iter().any(|entry| entry.has_crash_pattern());
         if listing.reason.is_none() || has_pattern || !group.has_several_places() {
             return listing;
@@ -41,38 +34,31 @@ impl<'a> Listing<'a> {
         Self { reason: None, advice: Some(advice), ..listing }
     }
 
-    fn of_ids(group: &FailureGroup<'_>, plan: &'a NightPlan, journals: &[&NightJournal]) -> Self {
+    fn of_ids(group: &FailureGroup<'_>, plan: &'a NightPlan) -> Self {
         // The ids of crashes may vary, so an entry whose pattern fits takes precedence over the id.
         let by_pattern = group.entry.filter(|entry| entry.has_crash_pattern());
         let by_pattern = by_pattern.and_then(|entry| Some(plan.known.get_key_value(entry)?.0));
-        if let Some(entry) = by_pattern.or_else(|| group.entry_in(plan, &group.id)) {
+        if let Some(entry) = by_pattern.or_else(|| group.entry_in(plan)) {
             return Self { entries: vec![entry], reason: plan.known.get(entry), advice: None };
         }
 
         let without_subject = plan.known.keys().find(|entry| entry.id == group.name());
-        let (entries, objection) = match without_subject.filter(|_| !group.is_only_subject_of(plan))
-        {
-            Some(entry) => (vec![entry], Some("does not say which system or workload")),
-            None => former_ids(group, plan, journals),
+        let Some(entry) = without_subject.filter(|_| !group.is_only_subject_of(plan)) else {
+            return Self::of_unmet_conditions(group, plan);
         };
-        let Some(&first) = entries.first() else { return Self::of_unmet_conditions(group, plan) };
-
-        let own_id = group.id_in(plan);
-        let listed = Vec::from_iter(entries.iter().map(|entry| entry.id.as_str())).join(", ");
-        let advice = match objection {
-            Some(why) => format!("{listed} {why}; to accept this failure, list {own_id}"),
-            None => format!("replace {listed} with the id {own_id}"),
-        };
-        let reason = if objection.is_none() { plan.known.get(first) } else { None };
-        Self { entries, reason, advice: (!group.example().is_converted()).then_some(advice) }
+        let advice = format!(
+            "{} does not say which system or workload; to accept this failure, list {}",
+            entry.id,
+            group.id_in(plan)
+        );
+        Self { entries: vec![entry], reason: None, advice: Some(advice) }
     }
 
     /// Says why the entries with the failure's id do not accept it, if there are any.
     fn of_unmet_conditions(group: &FailureGroup<'_>, plan: &'a NightPlan) -> Self {
         let example = group.example();
-        let entries = Vec::from_iter(
-            plan.known.keys().filter(|entry| group.is_named_by(entry, &example, plan)),
-        );
+        let entries =
+            Vec::from_iter(plan.known.keys().filter(|entry| group.is_named_by(entry, plan)));
         let unmet = entries.iter().map(|entry| match &entry.fault {
             Some(class) if example.has_fault(class) != Some(true) => {
                 format!(
@@ -91,32 +77,4 @@ impl<'a> Listing<'a> {
         let advice = (!entries.is_empty()).then(|| Vec::from_iter(unmet).join("; "));
         Self { entries, reason: None, advice }
     }
-}
-
-/// Returns the entries of `plan` that list the failure by an id of an earlier release, and why they do not accept it.
-fn former_ids<'a>(
-    group: &FailureGroup<'_>,
-    plan: &'a NightPlan,
-    journals: &[&NightJournal],
-) -> (Vec<&'a KnownEntry>, Option<&'static str>) {
-    let mut entries = BTreeSet::new();
-    let mut objection = None;
-    let mut judged = BTreeSet::new();
-    for seen in group.latest() {
-        let mut former = seen.failure.former_ids.iter();
-        let Some((id, entry)) = former.find_map(|id| Some((id, group.entry_in(plan, id)?))) else {
-            objection = Some("does not cover all of these runs");
-            continue;
-        };
-        entries.insert(entry);
-        // The runs of a group have one signature, so one of them stands for all with this id.
-        if judged.insert(id) {
-            objection = objection.or_else(|| former_crashes::objection(id, seen, journals));
-        }
-    }
-
-    if entries.is_empty() {
-        return released::listed_ids(group, plan, journals);
-    }
-    (Vec::from_iter(entries), objection)
 }

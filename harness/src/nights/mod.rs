@@ -4,11 +4,10 @@
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
 //! several shards. `summary` is computed from journals alone: `groups` collects the runs of each failure, `counts` and
 //! `known` say how often it occurred and whether the plan lists it, `shared` what its runs have in common, `rows` gives
-//! it a status, and `classes` says which faults were tested. `html` and `formats` render the summary. `released` keeps
-//! the ids of earlier releases working. `hunt` is a night that looks for the seeded bugs, and `series` summarizes the
-//! runs of `--count` as a night of one command.
+//! it a status, and `classes` says which faults were tested. `html` and `formats` render the summary. `hunt` is a
+//! night that looks for the seeded bugs, and `series` summarizes the runs of `--count` as a night of one command.
 //!
-//! `entry` is an entry of `[[known]]`, `proposal` writes one, and `former_crashes` says which crash an old id stands for.
+//! `entry` is an entry of `[[known]]`, and `proposal` writes one.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
@@ -18,7 +17,6 @@ mod counts;
 mod entry;
 pub(crate) mod execution;
 mod formats;
-mod former_crashes;
 mod groups;
 mod html;
 pub(crate) mod hunt;
@@ -29,7 +27,6 @@ pub(crate) mod plan;
 pub(crate) mod plan_file;
 mod proposal;
 pub(crate) mod record;
-mod released;
 mod rows;
 pub(crate) mod series;
 mod shared;
@@ -79,7 +76,7 @@ pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
     let mut summary = NightSummary::new(journal, &[]);
     // Whether the plan accepts a failure depends on the earlier journals, so take the published verdict instead of
     // reading them all.
-    let published = read_json::<Value>(&journal.folder.join(JSON), "format", journal::FORMAT);
+    let published = read_json::<Value>(&journal.folder.join(JSON), "format", summary::FORMAT);
     match published.present().as_ref().and_then(|night| night["verdict"].as_str()) {
         Some("invalid") => summary.verdict = Verdict::Invalid,
         Some("valid") => summary.verdict = Verdict::Valid,

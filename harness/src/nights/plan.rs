@@ -1,6 +1,6 @@
 //! The runs of a night, and which shard executes each.
 
-use super::entry::KnownEntries;
+use super::entry::{self, KnownEntries};
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use records::values::duration::as_text;
@@ -19,7 +19,7 @@ pub(crate) struct NightPlan {
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
     /// The failures that do not fail the night: the reason for each entry.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "entry::as_list")]
     pub(crate) known: KnownEntries,
 }
 
@@ -50,7 +50,7 @@ pub(super) fn system(command: &RunCommand) -> String {
 
 /// Returns the workload with the flags that say how it is judged, if `check` is that of a workload. A crash is the same
 /// under every workload, but a wrong answer is not.
-pub(super) fn workload<'a>(command: &'a RunCommand, check: &str) -> Vec<&'a str> {
+fn workload<'a>(command: &'a RunCommand, check: &str) -> Vec<&'a str> {
     if workloads::all().iter().all(|workload| workload.check() != check) {
         return Vec::new();
     }

@@ -2,12 +2,11 @@
 
 use super::entry::KnownEntries;
 use super::plan::{RunId, system};
-use super::released::{FailureFields, RunFields};
 use crate::batch::RunCommand;
 use faults::Receipt;
 use reader::output::exhibits::plain_lines;
 use reader::verdicts::ClassTests;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach, failures};
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach};
 use reader::verdicts::judging::{read_cluster_events, read_plan};
 use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};
 use records::RunFolder;
@@ -16,7 +15,6 @@ use records::values::text::{label, without_colours};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::OnceLock;
 
 /// How many lines of a proof are kept, and how many characters of each.
 const PROOF_LINES: usize = 8;
@@ -36,11 +34,6 @@ pub(crate) struct RecordedFailure {
     /// The classes of the failure's suspects, which are the likeliest faults in or before its window.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) suspect_classes: BTreeSet<String>,
-    /// The lines of a crash that an earlier release has recorded. They are read when they are first needed.
-    #[serde(skip)]
-    pub(super) old_log: OnceLock<Vec<String>>,
-    #[serde(flatten)]
-    pub(super) released: FailureFields,
 }
 
 /// The result of one run.
@@ -53,7 +46,7 @@ pub(crate) struct RunRecord {
     pub(crate) folder: String,
     /// The system name plus the flags that select a variant of it, such as `postgres serializable`.
     pub(crate) system: String,
-    /// The size of the cluster, which the seed may have chosen. `None` in old journals, and if the run did not start.
+    /// The size of the cluster, which the seed may have chosen. `None` if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) nodes: Option<u16>,
     pub(crate) verdict: Verdict,
@@ -76,9 +69,8 @@ pub(crate) struct RunRecord {
     /// Why the run is undecided, unless a failure says that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) obstacle: Option<RecordedFailure>,
-    /// Which failures the run could have shown. `None` in old journals.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reach: Option<Reach>,
+    /// Which failures the run could have shown.
+    pub(crate) reach: Reach,
     /// Which classes the run has tested. `None` if anything else is undecided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) classes: Option<ClassTests>,
@@ -97,8 +89,6 @@ pub(crate) struct RunRecord {
     /// Whether no node reported that it leads, so that `leader_changes` says nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) leaders_unobserved: bool,
-    /// Zero in old journals.
-    #[serde(default)]
     pub(crate) injected_faults: u64,
     pub(crate) effective_faults: u64,
     /// The classes of the faults that had an effect.
@@ -111,8 +101,6 @@ pub(crate) struct RunRecord {
     /// How many moments had been seen and struck by the end of this run, with those of earlier runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) moments: Option<[usize; 2]>,
-    #[serde(flatten)]
-    pub(super) released: RunFields,
 }
 
 impl RunRecord {
@@ -124,7 +112,7 @@ impl RunRecord {
         runs: &Path,
     ) -> Self {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
-        let found = failures(document);
+        let found = &document.failures;
         let receipts = match &folder {
             Some(folder) if !found.is_empty() => read_cluster_events(folder).0,
             _ => Vec::new(),
@@ -132,10 +120,6 @@ impl RunRecord {
 
         let plan = folder.as_ref().and_then(|folder| read_plan(folder).ok());
         let nodes = plan.as_ref().map(|plan| plan.nodes);
-
-        // The rest of the plan is needed only to describe a violation.
-        let failed_folder = if document.verdict == Verdict::Invalid { folder } else { None };
-        let plan = if failed_folder.is_some() { plan } else { None };
 
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = Vec::from_iter(
@@ -157,10 +141,10 @@ impl RunRecord {
             faults: None,
             lowered_rates: Vec::new(),
             has_slower_timers: false,
-            failures: recorded_failures(&found, document, workload, &receipts),
+            failures: recorded_failures(found, document, workload, &receipts),
             logged: BTreeMap::new(),
-            obstacle: obstacle(&found, document),
-            reach: Some(Reach::of(document)),
+            obstacle: obstacle(found, document),
+            reach: Reach::of(document),
             classes: document.class_tests(),
             undecided: undecided.first().map(|check| label(&check.message, LINE_LIMIT)),
             undecided_checks: undecided
@@ -178,7 +162,6 @@ impl RunRecord {
             unavailable: document.unavailable_classes(),
             moments: document.moments().map(|moments| [moments.seen, moments.struck]),
             is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
-            released: RunFields::new(document, workload, failed_folder.as_ref()),
         }
     }
 
@@ -210,6 +193,11 @@ impl RunRecord {
         self.failures.iter().map(|recorded| recorded.failure.clone()).collect()
     }
 
+    /// Returns whether every check of the run came to a decision, and this check found no failure.
+    pub(super) fn has_passed(&self, check: &str) -> bool {
+        self.undecided.is_none() && self.findings().all(|found| found.failure.check != check)
+    }
+
     /// Returns the failures, and why the run is undecided.
     pub(super) fn findings(&self) -> impl Iterator<Item = &RecordedFailure> {
         self.failures.iter().chain(&self.obstacle)
@@ -225,9 +213,10 @@ fn recorded_failures(
     let mut recorded = Vec::new();
     for failure in found {
         let Some(check) = failure.check_in(document) else { continue };
-        let of_check = Vec::from_iter(found.iter().filter(|other| other.check == failure.check));
+        let first_of_check = found.iter().find(|other| other.check == failure.check);
         // The exhibits of a check show only its first failure.
-        let exhibits = if of_check[0] == failure { std::slice::from_ref(check) } else { &[] };
+        let exhibits =
+            if first_of_check == Some(failure) { std::slice::from_ref(check) } else { &[] };
 
         let headline = label(&failure.headline, LINE_LIMIT);
         let suspects = receipts.iter().filter(|receipt| failure.suspects.contains(&receipt.id));
@@ -236,8 +225,6 @@ fn recorded_failures(
             proof: short_proof(failure.violation_in(document), exhibits),
             promise: broken_promise(failure, check, workload),
             suspect_classes: suspects.map(|receipt| receipt.fault.clone()).collect(),
-            old_log: OnceLock::new(),
-            released: FailureFields::new(failure, &of_check, check, workload),
         });
     }
     recorded
@@ -256,8 +243,6 @@ fn obstacle(found: &[DistinctFailure], document: &VerdictDocument) -> Option<Rec
         proof: short_proof(check.violations.first(), std::slice::from_ref(check)),
         promise: String::new(),
         suspect_classes: BTreeSet::new(),
-        old_log: OnceLock::new(),
-        released: FailureFields::new(&failure, &[], check, ""),
         failure,
     })
 }
@@ -277,12 +262,12 @@ fn broken_promise(failure: &DistinctFailure, check: &Check, workload: &str) -> S
 }
 
 /// Returns the headline that a run would have with only this check.
-pub(super) fn headline_of(check: &Check) -> String {
+fn headline_of(check: &Check) -> String {
     label(&explanation::headline(&VerdictDocument::of("", vec![check.clone()])), LINE_LIMIT)
 }
 
 /// Returns the first lines of the explanation of a violation, and of the exhibits of `checks`.
-pub(super) fn short_proof(violation: Option<&Violation>, checks: &[Check]) -> Vec<String> {
+fn short_proof(violation: Option<&Violation>, checks: &[Check]) -> Vec<String> {
     let explained = violation.and_then(|violation| violation.explanation.as_ref());
     let mut lines = explained.map(|explanation| explanation.reasons.clone()).unwrap_or_default();
     lines.extend(plain_lines(checks));

@@ -9,7 +9,6 @@ use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
 use super::known::Listing;
 use super::proposal;
 use super::record::RunRecord;
-use super::released::RowFields;
 use super::shared;
 use crate::batch::{FailureRate, undecided_note};
 use reader::output::terminal::status::count;
@@ -48,9 +47,9 @@ pub(super) struct FailureRow<'a> {
     pub(super) system: &'a str,
     /// A line such as `etcd: a node did not catch up`.
     pub(super) title: String,
-    signature: Option<Signature>,
-    #[serde(flatten)]
-    released: RowFields<'a>,
+    signature: Signature,
+    /// The name of the check that found the failure.
+    check: &'a str,
     pub(super) cause: Option<&'a Measurement>,
     /// The first class that the failure was measured to need.
     fault: Option<&'a String>,
@@ -163,7 +162,7 @@ impl<'a> FailureRow<'a> {
         let example = group.example();
 
         let listing_in = |night: usize| match example.failure.verdict {
-            Verdict::Invalid => Listing::new(&group, &journals[night].header.plan, journals),
+            Verdict::Invalid => Listing::new(&group, &journals[night].header.plan),
             _ => Listing::default(),
         };
         let listing = listing_in(tonight);
@@ -177,22 +176,18 @@ impl<'a> FailureRow<'a> {
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
 
-        let id = match listing.reason {
-            Some(_) if example.is_converted() => listing.entries[0].id.clone(),
-            _ => group.id_in(&journals[tonight].header.plan),
-        };
         let title = match journals[tonight].is_series {
             true => group.failure.title.clone(),
             false => format!("{}: {}", group.subject, group.failure.title),
         };
 
         Self {
-            id,
+            id: group.id_in(&journals[tonight].header.plan),
             verdict: example.failure.verdict,
             system: &example.run.system,
             title,
-            signature: (!example.is_converted()).then(|| group.failure.signature.clone()),
-            released: example.recorded.released.in_row(),
+            signature: group.failure.signature.clone(),
+            check: &example.failure.check,
             cause,
             fault: cause.and_then(|measured| measured.cause.needs.first()),
             also: group.other_titles(),
@@ -228,8 +223,7 @@ impl<'a> FailureRow<'a> {
     /// Returns the entry of a plan that would accept the failure, unless the plan has one.
     pub(super) fn entry_to_paste(&self) -> Option<String> {
         let is_unlisted = self.occurs() && self.verdict == Verdict::Invalid && self.known.is_none();
-        (is_unlisted && self.signature.is_some() && self.tonight().can_advise())
-            .then(|| proposal::entry(&self.id, &self.group))
+        (is_unlisted && self.tonight().can_advise()).then(|| proposal::entry(&self.id, &self.group))
     }
 
     fn has_just_gone(&self) -> bool {
@@ -262,7 +256,7 @@ impl<'a> FailureRow<'a> {
         let mut notes = vec![("Runs", self.frequency())];
         if self.occurs() {
             let is_failure = self.group.failure.signature.kind != FailureKind::Undecided;
-            let faults = if is_failure { shared::faults(&self.group) } else { None };
+            let faults = is_failure.then(|| shared::faults(&self.group));
             let seen = faults.into_iter().chain(shared::combination(&self.group));
             notes.extend(seen.map(|text| ("Seen", text)));
         }
@@ -288,6 +282,9 @@ impl<'a> FailureRow<'a> {
             FailureStatus::Gone => " · remove this `[[known]]` from the plan",
             FailureStatus::New | FailureStatus::Back | FailureStatus::Old => {
                 " · listed before its return; change the `reason` to accept it again"
+            }
+            FailureStatus::Absent if self.group.failure.stored_id.is_some() => {
+                " · the failure may have another id now; list that id instead"
             }
             _ => "",
         };

@@ -10,23 +10,18 @@ use reader::output::terminal::status::count;
 use std::collections::BTreeSet;
 
 /// Names the faults that came before the failure in all runs of its latest night, and counts the passes without them.
-/// `None` for the records of earlier releases.
-pub(super) fn faults(group: &FailureGroup<'_>) -> Option<String> {
+pub(super) fn faults(group: &FailureGroup<'_>) -> String {
     let all = group.latest();
-    if all.iter().any(Occurrence::is_converted) {
-        return None;
-    }
-
     let each = if all.len() == 1 { "" } else { "each time " };
     if all.iter().all(|seen| seen.failure.is_of_crash_state()) {
-        return Some(format!("{each}on a copy of the files after a simulated power loss"));
+        return format!("{each}on a copy of the files after a simulated power loss");
     }
 
     let early = all.iter().filter(|seen| earlier_classes(seen).is_empty()).count();
     if early == all.len() {
-        return Some(format!("{each}before any fault had an effect"));
+        return format!("{each}before any fault had an effect");
     } else if early > 0 {
-        return Some(format!("in {early} of these runs before any fault had an effect"));
+        return format!("in {early} of these runs before any fault had an effect");
     }
 
     // Prefer the classes that every run suspects. Otherwise take those that came earlier in every run.
@@ -35,7 +30,7 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> Option<String> {
         shared = intersection(all.iter().map(earlier_classes));
     }
     if shared.is_empty() {
-        return Some("after different faults; these runs share no class".to_owned());
+        return "after different faults; these runs share no class".to_owned();
     }
 
     let mut passes = Vec::new();
@@ -48,7 +43,7 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> Option<String> {
     if !passes.is_empty() {
         text += &format!("; not in {}", passes.join(", or in "));
     }
-    Some(text)
+    text
 }
 
 /// Counts the runs of the latest night that tested for the failure without a fault of this `class`, and did not have it.
@@ -56,7 +51,7 @@ fn passes_without(class: &str, group: &FailureGroup<'_>) -> u64 {
     let night = group.example().night;
     let sought = sought(group);
     let passes = night.runs.iter().filter(|run| {
-        let lacks_class = run.reach.as_ref().is_some_and(|reach| !reach.classes.contains(class));
+        let lacks_class = !run.reach.classes.contains(class);
         let is_alike = subject(night.command(run), &group.failure.check) == group.subject;
         lacks_class && is_alike && has_passed(run, group, &sought)
     });

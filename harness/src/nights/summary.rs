@@ -2,7 +2,7 @@
 
 use super::classes::{self, TestedClasses};
 use super::commit;
-use super::journal::{FORMAT, NightJournal};
+use super::journal::NightJournal;
 use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{FailureRow, FailureStatus, rows};
@@ -10,10 +10,12 @@ use crate::args::Shard;
 use history::shell_word;
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::Reach;
 use records::values::text::shell_path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The format version of `night.json`.
+pub(super) const FORMAT: u32 = 1;
 
 #[derive(Serialize)]
 pub(super) struct NightSummary<'a> {
@@ -206,12 +208,11 @@ impl<'a> NightSummary<'a> {
             return vec![("Logs", format!("harness logs {run}"))];
         }
         // `--around`, and by default `shrink` and `retest`, follow the gravest failure of the run.
-        let (choice, around) =
-            if occurrence.is_converted() || *failure == example.failures[0].failure {
-                (String::new(), " --around violation")
-            } else {
-                (format!(" --failure {}", shell_word(&failure.id())), "")
-            };
+        let (choice, around) = if *failure == example.failures[0].failure {
+            (String::new(), " --around violation")
+        } else {
+            (format!(" --failure {}", shell_word(&failure.id())), "")
+        };
 
         let mut commands = Vec::new();
         if row.status != FailureStatus::Known {
@@ -280,9 +281,7 @@ impl<'a> NightSummary<'a> {
 
     /// Counts the faults of all runs. Returns `None` if none is known, but an error may have left no record of them.
     fn injected_faults(&self) -> Option<String> {
-        // Old journals count only the faults that had an effect.
-        let of_run = |run: &RunRecord| run.injected_faults.max(run.effective_faults);
-        match self.journal.runs.iter().map(of_run).sum::<u64>() {
+        match self.journal.runs.iter().map(|run| run.injected_faults).sum::<u64>() {
             0 if self.totals.error > 0 => None,
             0 => Some("no fault was injected".to_owned()),
             injected => Some(count(injected, "fault")),
@@ -366,8 +365,7 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
 /// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
 /// check reached no verdict, or that no node ever takes over.
 fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
-    let has_failover =
-        |run: &&RunRecord| run.reach.as_ref().and_then(Reach::failover) == Some(true);
+    let has_failover = |run: &&RunRecord| run.reach.failover() == Some(true);
     let with_failover = Vec::from_iter(journal.runs.iter().filter(has_failover));
 
     let mut gaps = BTreeSet::new();
@@ -384,8 +382,7 @@ fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> 
             }
         }
 
-        let silent =
-            runs.iter().filter(|run| run.reach.as_ref().is_some_and(Reach::is_silent_after_crash));
+        let silent = runs.iter().filter(|run| run.reach.is_silent_after_crash());
         for run in silent {
             if !with_failover.iter().any(|other| have_same_setup(journal, run, other)) {
                 let size =

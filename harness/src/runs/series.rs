@@ -15,7 +15,6 @@ use history::shell_word;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::failures;
 use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
@@ -158,8 +157,8 @@ impl Series<'_> {
 
     /// Notes the failures of a judged run, and shows the run.
     fn add(&mut self, run: SeriesRun, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
-        let found = failures(document);
-        self.steering.add(folder, &found);
+        let found = &document.failures;
+        self.steering.add(folder, found);
         self.journal.add(run.number, self.seed(run.number), run.faults.clone(), document);
         self.show_line(&run, document, folder);
         // A warning may limit a pass. Beside a failure, it mostly tells of a consequence.

@@ -7,7 +7,6 @@ use crate::exact;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::failures;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::event::{Event, Sink};
@@ -54,7 +53,7 @@ fn further_command(
     folder: &RunFolder,
     document: &VerdictDocument,
 ) -> Option<RunCommand> {
-    let mut halts = failures(document);
+    let mut halts = document.failures.clone();
     halts.retain(|failure| failure.halts_faults() && !failure.faults_before.is_empty());
     if halts.is_empty() || args.replay.is_some() || plan.bug.is_some() {
         return None;
@@ -132,7 +131,7 @@ fn given_up_after(plan: &Plan) -> Option<Duration> {
 
 /// Returns whether a run that ended early may be forgotten: it has found nothing, and nobody has interrupted it.
 fn is_replaceable(result: &RunResult) -> bool {
-    result.exit == Exit::Unknown && failures(&result.verdict).is_empty()
+    result.exit == Exit::Unknown && result.verdict.failures.is_empty()
 }
 
 /// Executes one run in its own folder. With `--json`, a failed run prints a document too.

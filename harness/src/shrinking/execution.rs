@@ -7,7 +7,7 @@ use crate::batch::{Jobs, Played, RunPool, Throttle, TrialLog};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::failures::{DistinctFailure, Reach};
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use reader::verdicts::{Verdict, VerdictDocument, explanation, judging};
 use records::values::duration;
@@ -293,17 +293,17 @@ impl<'a> RealTrials<'a> {
         run: &StartedRun,
         document: VerdictDocument,
     ) -> TrialOutcome {
-        let found = failures(&document);
+        let found = &document.failures;
         let folder = RunFolder::at(&self.folder.join(&document.run));
         // The time of the original run says nothing about when this schedule fails.
         let faults_before = trial.candidate.classes();
         let expected = DistinctFailure { faults_before, time: None, ..self.wanted.clone() };
         let sought = SoughtFailure::new(expected, self.beside.clone());
         let outcome = sought.outcome(&Reach::of(&document), None);
-        let seen = self.wanted.among(&found).filter(|_| outcome == TrialOutcome::Failed);
+        let seen = self.wanted.among(found).filter(|_| outcome == TrialOutcome::Failed);
 
         let setup = self.setup(trial, run.trial);
-        self.log.keep(self.run, self.wanted, &setup, (&folder, &found), outcome);
+        self.log.keep(self.run, self.wanted, &setup, (&folder, found), outcome);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
 

@@ -8,7 +8,7 @@ use super::trial::{CONTROL_RUNS, Trial};
 use reader::output::report::{self, markdown::escape};
 use reader::output::terminal::{self, status::count, style::Style};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::DistinctFailure;
 use records::causes::{self, MeasuredCause};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
@@ -100,8 +100,8 @@ fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause
 /// Returns the steps of `candidate`, which end with the wanted failure as `example` has it.
 fn steps_to(example: &VerdictDocument, candidate: &Candidate, run: &FailedRun) -> Vec<String> {
     let FailedRun { plan, wanted, .. } = run;
-    let found = failures(example);
-    let seen = wanted.among(&found).unwrap_or(wanted);
+    let found = &example.failures;
+    let seen = wanted.among(found).unwrap_or(wanted);
     plan.system().own_classes().sync_scope(|| steps(candidate, plan, example, seen))
 }
 

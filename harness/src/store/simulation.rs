@@ -12,7 +12,7 @@
 
 use history::History;
 use reader::output::terminal::progress::{Progress, busy};
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Signature, failures};
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::judging::{self, CheckInput, CheckOptions};
 use reader::verdicts::{Check, CheckName, Mark, Reason, Seconds, Verdict, VerdictDocument};
 use records::event::Event;
@@ -73,7 +73,7 @@ fn judge(mut history: History, options: &CheckOptions) -> Result<VerdictDocument
 
 /// Returns the id of the gravest failure of a history.
 fn gravest_id(history: History, options: &CheckOptions) -> Option<String> {
-    failures(&judge(history, options).ok()?).first().map(DistinctFailure::id)
+    judge(history, options).ok()?.failures.first().map(DistinctFailure::id)
 }
 
 /// Returns the check `promises` of an episode that has broken one.
@@ -88,9 +88,7 @@ fn broken_promise(episode: &Episode) -> Option<Check> {
         .fact("promise", name.clone());
     check.set_broken_rule(promise.sentence);
 
-    let mut failure = DistinctFailure::of_check(&check, promise.code, promise.title);
-    // Up to 0.8.0, all promises shared this id.
-    failure.former_ids.push(Signature::new(FailureKind::Check(CheckName::Promises), "").id());
+    let failure = DistinctFailure::of_check(&check, promise.code, promise.title);
     check.set_failures([failure]);
     Some(check)
 }
@@ -218,6 +216,7 @@ impl Totals {
 
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
+        document.list_failures();
 
         document.coverage.leader_changes = event_counts
             .get(LEADER_CHANGES)

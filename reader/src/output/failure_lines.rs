@@ -61,7 +61,7 @@ pub(super) fn labelled(
         if position > 0 {
             lines.push(("Also", one_line(failure)));
         }
-        let cause = causes.iter().find(|cause| failure.has_id(&cause.id));
+        let cause = causes.iter().find(|cause| cause.id == failure.id());
         lines.extend(cause.map(|cause| ("Measured cause", format!("{} {cause}", cause.id))));
     }
     lines

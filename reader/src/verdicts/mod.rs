@@ -26,6 +26,7 @@ pub(crate) mod evidence;
 pub mod explanation;
 pub mod failures;
 pub mod judging;
+pub mod migrate;
 pub mod trials;
 
 pub use checks::coverage::classes::ClassTests;
@@ -34,13 +35,13 @@ pub use checks::raft::RaftRules;
 pub use checks::revisions::{name_lease_bug, revisions};
 pub use checks::shards::ShardComparison;
 pub use checks::{coverage, limits::can_fail_from_missing_file};
-pub(crate) use document::fact;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
     UnknownKey, VerdictDocument, Violation,
 };
 pub use document::{CheckName, RaftRule, Reason};
+pub(crate) use document::{fact, named_nodes};
 pub use evidence::injection::detail;
 pub use evidence::{facts::is_handover, injection};
 pub use records::values::verdict::Verdict;

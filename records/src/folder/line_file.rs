@@ -37,7 +37,7 @@ impl LineFile {
 
     /// Also reads the versions from `oldest_version` on.
     #[must_use]
-    pub(crate) fn readable_from(self, oldest_version: u32) -> Self {
+    pub fn readable_from(self, oldest_version: u32) -> Self {
         Self { oldest_version, ..self }
     }
 

@@ -1,9 +1,9 @@
-//! What a run records of a crash, and what names it. These items are apart from `fatal_error`, which is released.
+//! What a run records of a crash, and what names it.
 
 use super::fatal_error::{FatalError, Source, find, is_rust_panic};
 use super::frames::{self, Origin};
 use super::logged_error::{self, error_message, has_survived, until_next_record};
-use crate::released;
+use super::possible_error;
 use crate::values::exit_status::ExitStatus;
 use std::ops::Range;
 
@@ -111,10 +111,7 @@ pub fn is_foreign_frame(line: &str) -> bool {
 /// Like [`find`], for a process of which the `signal` is known. Only an exit and an abort are the program's own decision,
 /// so no other signal follows from an error that it may have survived.
 pub fn find_before(lines: &[String], signal: Option<i32>) -> Option<FatalError> {
-    before_signal(find(lines)?, signal)
-}
-
-pub(crate) fn before_signal(mut error: FatalError, signal: Option<i32>) -> Option<FatalError> {
+    let mut error = find(lines)?;
     let Some(signal) = signal else { return Some(error) };
     if error.source == Source::Handler {
         error.cause.error = ExitStatus::Signal(signal).to_string();
@@ -123,7 +120,7 @@ pub(crate) fn before_signal(mut error: FatalError, signal: Option<i32>) -> Optio
     (signal == nix::libc::SIGABRT || !error.source.is_survivable()).then_some(error)
 }
 
-/// Returns the lines that a run records of a crash. They give the same error as all `lines`, also by the released rules.
+/// Returns the lines that a run records of a crash. They give the same error as all `lines`.
 pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let lines = after_survived_panics(lines);
     let error = find(lines);
@@ -147,14 +144,15 @@ pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
         parts.push(unindented.rev().nth(LAST_LINES - 1).unwrap_or(0)..lines.len());
     }
 
-    let released = released::crash::excerpt(lines);
+    let possible_error = possible_error::excerpt(lines);
     let is_kept = |(index, line): &(usize, &&str)| {
         let is_at_an_end = |part: &Range<usize>| {
             let distance = index.abs_diff(part.start).min(index.abs_diff(part.end));
             part.contains(index) && distance <= REPORT_END_LINES
         };
         // Equal lines at other positions are not meant.
-        parts.iter().any(is_at_an_end) || released.iter().any(|kept| std::ptr::eq(*kept, **line))
+        parts.iter().any(is_at_an_end)
+            || possible_error.iter().any(|kept| std::ptr::eq(*kept, **line))
     };
     lines.iter().enumerate().filter(is_kept).map(|(_, line)| *line).collect()
 }

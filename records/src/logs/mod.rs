@@ -5,7 +5,8 @@
 //! was there.
 //!
 //! `fatal_error`, `report`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended,
-//! and `frames` and `raisers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records.
+//! and `frames` and `raisers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records,
+//! among them those of a `possible_error`.
 
 pub mod crash;
 pub mod cross_device;
@@ -13,6 +14,7 @@ pub mod exit_kind;
 pub mod fatal_error;
 pub(crate) mod frames;
 pub(crate) mod logged_error;
+mod possible_error;
 mod prefix;
 mod raisers;
 mod reader;
@@ -21,6 +23,7 @@ pub(crate) mod sanitizer;
 mod unread;
 
 pub use logged_error::error_message;
+pub use possible_error::has_possible_error;
 pub use reader::{LogLine, LogReader};
 pub use sanitizer::{is_failed_leak_check, is_sanitizer_report, sanitizer_log_path};
 

@@ -8,7 +8,6 @@ use reader::output::report;
 use reader::output::report::messages::{Focus, Recording, write_window};
 use reader::output::terminal::status::history_size;
 use reader::verdicts::explanation::scene;
-use reader::verdicts::failures::failures;
 use reader::verdicts::judging::{self, CheckInput, CheckOptions};
 use reader::verdicts::{Verdict, VerdictDocument, injection::injections};
 use records::event::{Event, Phase};
@@ -114,7 +113,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         fetch(run, FileKind::Data).await;
     }
     write_messages(run, &recorded, &verdict).await;
-    if !failures(&verdict).is_empty() {
+    if !verdict.failures.is_empty() {
         verdict = with_exhibits(run, recorded, verdict.clone()).await.unwrap_or(verdict);
     }
     let folder = run.folder.clone();

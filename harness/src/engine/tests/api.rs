@@ -2,7 +2,6 @@
 
 use super::simulation::{Reply, Simulation};
 use history::NodeId;
-use reader::verdicts::failures::failures;
 use records::values::exit::Exit;
 use std::time::Duration;
 
@@ -72,7 +71,7 @@ fn the_faults_wait_until_a_passing_difference_is_proved() {
         .at(SECOND * 22, |cluster| cluster.set_diverged(NodeId(2), false))
         .run(FLAGS)
         .expect(Exit::Invalid);
-    assert_eq!(failures(run.verdict())[0].signature.detail, "cell /has_diverged");
+    assert_eq!(run.verdict().failures[0].signature.detail, "cell /has_diverged");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Simulated runs in which a server answers with an error that blames itself.
 
 use super::simulation::{Reply, Simulation};
-use reader::verdicts::failures::failures;
 use records::values::exit::Exit;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -21,7 +20,7 @@ fn one_report_of_corruption_fails_a_run_and_an_internal_error_warns() {
         });
         let run = system.run("--faults none --time 3s").expect(exit);
 
-        let found = failures(run.verdict());
+        let found = &run.verdict().failures;
         let found = Vec::from_iter(found.iter().map(|failure| failure.signature.kind.to_string()));
         assert_eq!(found, kinds, "{error}");
 

@@ -93,7 +93,7 @@ fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
 
     // A line that blames no fault is true only if no fault was in effect when the failure first showed.
     if line.starts_with("None") {
-        let first_sign = reader::verdicts::failures::failures(run.verdict())[0].time.unwrap();
+        let first_sign = run.verdict().failures[0].time.unwrap();
         let seen_wrong = first_sign.as_seconds().min(failed);
         assert_eq!(run.trace.during(seen_wrong - ROUNDING, seen_wrong)[0], [], "{line}");
     }
@@ -184,7 +184,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
         let line: String = origins.filter_map(|origin| origin["fault"].as_str()).collect();
         verify_report(&run);
         let is_named = verify_sentences(&run, &line);
-        let failures = reader::verdicts::failures::failures(run.verdict());
+        let failures = &run.verdict().failures;
         let kinds = Vec::from_iter(failures.iter().map(|failure| &failure.signature.kind));
         eprintln!(
             "{bug:?} {kinds:?}, named: {is_named}, seed {seed}: {line:?} {:?}",

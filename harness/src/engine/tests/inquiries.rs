@@ -2,7 +2,6 @@
 
 use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
 use history::NodeId;
-use reader::verdicts::failures::failures;
 use records::values::exit::Exit;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,7 @@ use std::time::Duration;
 const FLAGS: &str = "--keys 2+ --faults partition,kill --time 12s";
 
 fn kinds(run: &SimulatedRun) -> String {
-    let found = failures(run.verdict());
+    let found = &run.verdict().failures;
     let kinds = BTreeSet::from_iter(found.iter().map(|failure| failure.signature.kind.to_string()));
     Vec::from_iter(kinds).join(" ")
 }

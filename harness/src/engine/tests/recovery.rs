@@ -215,7 +215,7 @@ fn the_others_must_serve_while_a_minority_is_away() {
 
         let run =
             without_failover(LIMIT).schedule(&schedule).run("--time 13s").expect(Exit::Invalid);
-        let failures = reader::verdicts::failures::failures(run.verdict());
+        let failures = &run.verdict().failures;
         let ids = Vec::from_iter(failures.iter().map(|failure| failure.id()));
         assert!(ids.len() == 1 && ids[0].starts_with("no-failover-"), "{class}: {ids:?}");
         assert!(run.judge_again().checks.contains(run.check("recovery")), "{class}");
@@ -310,7 +310,7 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
         let facts = &run.check("recovery").facts;
         assert_eq!(facts.contains_key("silent_after_crash"), is_noted, "{why}");
 
-        let failures = reader::verdicts::failures::failures(run.verdict());
+        let failures = &run.verdict().failures;
         assert!(failures.iter().all(|failure| failure.id().starts_with("crash-")), "{why}");
     }
 }

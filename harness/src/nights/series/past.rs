@@ -4,6 +4,7 @@
 //! run whose folder was deleted still counts.
 
 use super::PAGE;
+use crate::migrate;
 use crate::nights::journal::NightJournal;
 use crate::nights::{self, record::RunRecord};
 use reader::verdicts::failures::Reach;
@@ -12,7 +13,6 @@ use records::record::read_json;
 use records::values::exit::Failure;
 use records::{Record, ResultsError, RunFolder, write_json};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ pub(super) fn write_list(series: &NightJournal) -> Result<(), ResultsError> {
     let runs = started.map(|run| ListedRun {
         folder: run.folder.clone(),
         seconds: run.seconds,
-        reach: run.reach.clone().unwrap_or_default(),
+        reach: run.reach.clone(),
     });
     write_json(&series.folder.join(LIST), &RunList { series: FORMAT, runs: runs.collect() })
 }
@@ -63,9 +63,7 @@ impl PastRun {
 
     fn of_night(night: &NightJournal, run: &RunRecord) -> Self {
         let folder = night.run_folder(run);
-        // The journals of early releases do not say what a run has tested.
-        let of_folder = || judging::read_verdict(&folder).map(|document| Reach::of(&document));
-        let reach = run.reach.clone().or_else(of_folder).unwrap_or_default();
+        let reach = migrate::reach(&folder, &run.reach);
         Self { folder, system: run.system.clone(), reach, seconds: run.seconds }
     }
 
@@ -118,7 +116,10 @@ impl PastSeries {
         let list = match read_json::<RunList>(&path, "series", FORMAT) {
             Record::Present(list) => list,
             Record::Unreadable(why) => return Err(unreadable(why)),
-            Record::Absent => return Ok(Self::linked_by_page(results)),
+            Record::Absent => {
+                let names = migrate::runs_of_series(&results.join(PAGE));
+                return Ok(names.map(|names| Self::of_folders(results, names)));
+            }
         };
 
         let mut runs = Vec::new();
@@ -133,21 +134,17 @@ impl PastSeries {
         Ok(Some(Self { runs, gaps: Vec::new() }))
     }
 
-    /// The series of release 0.8.0 left only their page, which names each run.
-    fn linked_by_page(results: &Path) -> Option<Self> {
-        let page = std::fs::read_to_string(results.join(PAGE)).ok()?;
-        let links = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next());
-        let names = BTreeSet::from_iter(links.filter_map(|link| link.strip_suffix("/report.html")));
-
+    /// Reads the verdicts of the runs with these `names`.
+    fn of_folders(results: &Path, names: impl IntoIterator<Item = String>) -> Self {
         let mut series = Self { runs: Vec::new(), gaps: Vec::new() };
         for name in names {
-            let folder = RunFolder::at(&results.join(name));
-            match judging::read_verdict(&folder) {
+            let folder = RunFolder::at(&results.join(&name));
+            match judging::read_comparable_verdict(&folder) {
                 Some(document) => series.runs.push(PastRun::of(&folder, &document)),
                 None => series.gaps.push(format!("the verdict of the run {name} is gone")),
             }
         }
-        Some(series)
+        series
     }
 }
 

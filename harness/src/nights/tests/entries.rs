@@ -1,9 +1,8 @@
-//! Tests which failures an entry of `[[known]]` accepts: by its conditions, and by the id of an earlier release.
+//! Tests which failures an entry of `[[known]]` accepts by its conditions.
 
 use super::*;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach, Signature};
+use reader::verdicts::failures::Reach;
 use records::RunFolder;
-use serde_json::json;
 
 const GAP: &str = "a.Gap: no entry 7 after \"alpha\"\n\tat db.Log.cut(Log.java:4)\nShutting down";
 const NO_VOTE: &str = "a.NoVote: term 3\n\tat db.Raft.vote(Raft.java:9)\nShutting down";
@@ -207,102 +206,6 @@ fn a_bad_condition_is_refused() {
     }
 }
 
-/// The id that 0.8.0 gave to every crash that ends with `Shutting down`.
-const FAREWELL: &str = "crash-c409b2";
-
-/// Returns a crash as 0.8.0 recorded it, with its lines only in its proof.
-fn crashed_in_release(output: &str) -> RunRecord {
-    let mut run = crashed(output);
-    let recorded = &mut run.failures[0];
-    recorded.failure.signature = Signature::new(FailureKind::Crash, "Shutting down ·");
-    recorded.failure.former_ids.clear();
-    recorded.failure.outputs.clear();
-    recorded.proof = vec!["The last lines of n1 at 1.000 s".to_owned()];
-    recorded.proof.extend(output.lines().map(|line| format!("  {}", line.replace('\t', "    "))));
-    assert_eq!(id(&run), FAREWELL);
-    run
-}
-
-#[test]
-fn an_old_id_accepts_only_the_crash_for_which_it_was_listed() {
-    let entries = entry(FAREWELL, "");
-    let listed =
-        |outputs: &[&str]| with_entries(&entries, outputs.iter().copied().map(crashed).collect());
-    let pasted_from = || with_entries("", vec![crashed_in_release(GAP)]);
-    let hiding = with_entries(&entries, vec![crashed_in_release(NO_VOTE)]);
-    let other_data = GAP.replace('7', "123");
-
-    // The earlier nights are sorted newest first.
-    for (earlier, tonight, expected, advice) in [
-        // With one crash, the old id is clear. With two, it is not.
-        (vec![], &[GAP][..], "valid: KNOWN 1", "replace crash-"),
-        (vec![], &[GAP, NO_VOTE], "invalid: NEW 1 NEW 1", "fits several different crashes"),
-        // An earlier night with the entry shows which crash it stood for. Other numbers make no other crash.
-        (vec![listed(&[GAP])], &[&other_data], "valid: KNOWN 1", "replace crash-"),
-        (vec![listed(&[GAP])], &[NO_VOTE], "invalid: NEW 1", "stood for another crash"),
-        (
-            vec![listed(&[NO_VOTE]), listed(&[GAP])],
-            &[NO_VOTE],
-            "invalid: OLD 1",
-            "stood for another crash",
-        ),
-        (
-            vec![listed(&[GAP, NO_VOTE])],
-            &[NO_VOTE],
-            "invalid: OLD 1",
-            "fits several different crashes",
-        ),
-        // So does the night of the release from which the id was pasted.
-        (vec![pasted_from()], &[&other_data], "valid: KNOWN 1", "in 1 earlier night"),
-        (vec![pasted_from()], &[NO_VOTE], "invalid: NEW 1", "was listed for another crash"),
-        (
-            vec![pasted_from()],
-            &[GAP, NO_VOTE],
-            "invalid: NEW 1 KNOWN 1",
-            "was listed for another crash",
-        ),
-        // A later night that hid another crash under the id does not change its meaning.
-        (vec![hiding, pasted_from()], &[NO_VOTE], "invalid: OLD 1", "was listed for another crash"),
-    ] {
-        let night = listed(tonight);
-        let text = markdown(&night, &earlier);
-        assert_eq!(judged(&night, &earlier), expected, "{text}");
-        assert!(text.contains(advice), "{text}");
-    }
-}
-
-#[test]
-fn an_old_id_accepts_only_one_reason_before_a_vague_report() {
-    let report =
-        "panic: worker 7 exited with code 1\ngoroutine 1 [running]:\ndb.run()\n\t/db.go:4 +0x1";
-    let [bare, gap, vote] =
-        ["", "ERROR no entry 7\n", "ERROR voted twice\n"].map(|reason| format!("{reason}{report}"));
-    let old_id = id(&crashed(&bare));
-    assert!(crash(&gap).has_id(&old_id));
-    let listed = |outputs: &[&String]| {
-        with_entries(&entry(&old_id, ""), outputs.iter().map(|output| crashed(output)).collect())
-    };
-
-    let mut released = crashed(&bare);
-    released.failures[0].failure.outputs.clear();
-    released.failures[0].proof = vec!["The error of n1".to_owned()];
-    released.failures[0].proof.extend(gap.lines().map(|line| format!("  {line}")));
-    let pasted_from = || with_entries("", vec![released.clone()]);
-
-    for (earlier, tonight, verdict, why) in [
-        (vec![], vec![&gap, &vote], "invalid", "two reasons in one night"),
-        (vec![], vec![&bare, &gap, &vote], "invalid", "a crash without a reason joins no others"),
-        (vec![listed(&[&bare])], vec![&gap, &vote], "invalid", "nor does one of an earlier night"),
-        (vec![listed(&[&bare, &gap])], vec![&vote], "invalid", "the id stood for the gap"),
-        (vec![pasted_from()], vec![&vote], "invalid", "the id was listed for the gap"),
-        (vec![pasted_from()], vec![&bare, &gap], "valid", "the reason may not be printed"),
-        (vec![listed(&[&bare])], vec![&bare, &gap], "valid", "the line may be there by chance"),
-    ] {
-        let result = judged(&listed(&tonight), &earlier);
-        assert!(result.starts_with(verdict), "{why}: {result}");
-    }
-}
-
 /// Returns a run with a failed `unwrap` in each of these lines of one function.
 fn panicked_in(lines: &[u32]) -> RunRecord {
     let panic = |line: &u32| {
@@ -381,7 +284,7 @@ fn a_known_crash_does_not_hide_that_no_node_takes_over() {
     let with_recovery = |fact: &str| {
         let recovery = Check::new("recovery", Verdict::Valid, "").fact(fact, true);
         let reach = Reach::of(&VerdictDocument::of("", vec![recovery]));
-        RunRecord { reach: Some(reach), nodes: Some(3), ..panicked_in(&[12]) }
+        RunRecord { reach, nodes: Some(3), ..panicked_in(&[12]) }
     };
     let entries = entry(&id(&panicked_in(&[12])), "");
     for (facts, verdict, why) in [

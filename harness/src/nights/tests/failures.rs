@@ -2,15 +2,11 @@
 
 use super::*;
 use reader::verdicts::ClassTests;
-use reader::verdicts::failures::{DistinctFailure, Signature};
 use records::causes::{self, MeasuredCause};
-use serde_json::json;
 
 const STALE: &str = "stale-read";
 const LOSS: &str = "lost-write";
 const MISSED: &str = "missed-write";
-/// The id that earlier releases gave to both kinds, in the command `harness run --bug follower-read`.
-const OLD_ID: &str = "32a8d6-partition";
 
 fn id(kind: &str) -> String {
     Signature::new(kind.to_owned().into(), "").id()
@@ -30,9 +26,7 @@ fn run(kinds: &[&str], class: &str) -> RunRecord {
     document.coverage.faults.entry(class.to_owned()).or_default().effective = 1;
     let command = RunCommand::default().with("bug", "follower-read");
     let id = RunId { repetition: 0, combination: 0 };
-    let mut record = RunRecord::new(id, &command, &document, Path::new("/nonexistent"));
-    record.released.suspects = vec![class.to_owned()];
-    record
+    RunRecord::new(id, &command, &document, Path::new("/nonexistent"))
 }
 
 fn six_runs(kinds: &[&str]) -> Vec<RunRecord> {
@@ -57,22 +51,20 @@ fn text(night: &NightJournal, earlier: &[NightJournal]) -> String {
 }
 
 #[test]
-fn each_kind_has_its_own_status_whether_the_id_is_new_or_old() {
-    for known in [&id(STALE), OLD_ID] {
-        let mut earlier = Vec::new();
-        // Each row is the next night. Only the stale read is listed.
-        for (kinds, expected) in [
-            (&[STALE][..], "valid: stale-read, 6, known"),
-            (&[STALE, LOSS], "invalid: lost-write, 6, new; stale-read, 6, known"),
-            (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, gone"),
-            (&[], "valid: lost-write, 6, gone; stale-read, 6, gone"),
-            // An entry from before the fix does not accept the return.
-            (&[STALE], "invalid: stale-read, 6, back; lost-write, 6, gone"),
-        ] {
-            let night = planned("", known, six_runs(kinds));
-            assert_eq!(judged(&night, &earlier), expected);
-            earlier.insert(0, night);
-        }
+fn each_kind_has_its_own_status() {
+    let mut earlier = Vec::new();
+    // Each row is the next night. Only the stale read is listed.
+    for (kinds, expected) in [
+        (&[STALE][..], "valid: stale-read, 6, known"),
+        (&[STALE, LOSS], "invalid: lost-write, 6, new; stale-read, 6, known"),
+        (&[LOSS], "invalid: lost-write, 6, old; stale-read, 6, gone"),
+        (&[], "valid: lost-write, 6, gone; stale-read, 6, gone"),
+        // An entry from before the fix does not accept the return.
+        (&[STALE], "invalid: stale-read, 6, back; lost-write, 6, gone"),
+    ] {
+        let night = planned("", &id(STALE), six_runs(kinds));
+        assert_eq!(judged(&night, &earlier), expected);
+        earlier.insert(0, night);
     }
 }
 
@@ -135,59 +127,12 @@ fn a_neighbour_has_the_same_workload_and_night() {
 }
 
 #[test]
-fn a_former_id_accepts_only_its_own_runs_and_keeps_their_past() {
-    let unsafe_run = |message| recorded(vec![Check::new("replicas", Verdict::Invalid, message)]);
-    let leaders = unsafe_run("term 3 has two leaders");
-    let mut released = leaders.clone();
-    let failure = &mut released.failures[0].failure;
-    failure.signature.detail = "term … has two leaders".to_owned();
-    failure.former_ids.clear();
-    let former = failure.id();
-    let earlier = [planned("", &former, vec![released])];
-
-    let same = text(&planned("", &former, vec![leaders.clone()]), &earlier);
-    let parts = [&*format!("KNOWN {}", id("replicas")), "in 1 earlier night", "# VALID"];
-    assert!(parts.iter().all(|part| same.contains(part)) && !same.contains("ABSENT"), "{same}");
-    let both = text(&planned("", &former, vec![leaders, unsafe_run("a vote is gone")]), &earlier);
-    assert!(both.contains("# INVALID") && both.contains("does not cover all"), "{both}");
-}
-
-#[test]
 fn undecided_runs_of_one_check_share_a_row_that_shows_each_reason() {
     let runs = ["too short", "too slow"]
         .map(|message| recorded(vec![Check::new("power", Verdict::Unknown, message)]));
     let text = text(&night(1, runs.to_vec()), &[]);
     let parts = ["UNKNOWN undecided-", "too short", "Also: too slow", "Runs: 2 of 2"];
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");
-}
-
-#[test]
-fn an_old_id_covers_a_loss_only_if_it_stood_for_one() {
-    let released = |headline: &str| {
-        let run =
-            as_released(&run(&[STALE], "partition"), |json| json["proofs"] = json!([[headline]]));
-        vec![night(1, vec![run])]
-    };
-    let narrower = format!("replace {OLD_ID} with the id {}", id(LOSS));
-    for (earlier, kinds, parts) in [
-        // The headline of the earlier night says what the old id stood for.
-        (released("The write of 1 is lost"), &[LOSS][..], ["# VALID", "in 1 earlier night"]),
-        (released("n2 returned 1"), &[STALE], ["# VALID", "in 1 earlier night"]),
-        (released("n2 returned 1"), &[LOSS], ["NEW lost-write", "too broad"]),
-        // Without an earlier night, the id covers a loss only if no other failure fits it.
-        (Vec::new(), &[STALE, LOSS], ["NEW lost-write", "KNOWN stale-read"]),
-        (Vec::new(), &[LOSS], ["# VALID", &narrower]),
-    ] {
-        let text = text(&planned("", OLD_ID, six_runs(kinds)), &earlier);
-        assert!(parts.iter().all(|part| text.contains(part)), "{text}");
-    }
-}
-
-#[test]
-fn an_old_id_covers_a_stale_read_before_its_fault() {
-    let mut early = run(&[STALE], "partition");
-    early.released.suspects.clear();
-    assert_eq!(judged(&planned("", OLD_ID, vec![early]), &[]), "valid: stale-read, 1, known");
 }
 
 #[test]
@@ -247,7 +192,7 @@ fn a_listed_failure_without_its_measured_faults_is_another_one() {
 
 #[test]
 fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
-    let earlier = [planned("rate = 60", OLD_ID, six_runs(&[STALE]))];
+    let earlier = [planned("rate = 60", &id(STALE), six_runs(&[STALE]))];
     let pass = || run(&[], "partition");
     let unlike = "since then, 0 runs tested for it";
     for (flags, run, part) in [
@@ -258,7 +203,7 @@ fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
         ("rate = 60", RunRecord { faults: Some("kill".to_owned()), ..pass() }, unlike),
         ("rate = 60", RunRecord { unavailable: vec!["no FUSE".to_owned()], ..pass() }, unlike),
     ] {
-        let text = text(&planned(flags, OLD_ID, vec![run; 6]), &earlier);
+        let text = text(&planned(flags, &id(STALE), vec![run; 6]), &earlier);
         assert!(text.contains(part), "{text}");
     }
 }
@@ -332,7 +277,6 @@ fn only_a_whole_night_gives_advice_about_listed_failures() {
     for (known, kinds, earlier, advice) in [
         (id(STALE), &[][..], &[][..], "remove it"),
         (id(STALE), &[], &earlier, "remove this"),
-        (OLD_ID.to_owned(), &[STALE], &[], "replace"),
         (id(LOSS), &[STALE], &[], "To accept"),
     ] {
         let mut night = planned("", &known, six_runs(kinds));
@@ -353,7 +297,7 @@ fn a_class_that_another_run_tested_is_tested() {
         let classes =
             json!({"tested": [tested], "untested": [missing, "clock"], "missing": [missing]});
         let classes: ClassTests = serde_json::from_value(classes).unwrap();
-        RunRecord { classes: Some(classes), ..record(Verdict::Unknown, "short", &[]) }
+        RunRecord { classes: Some(classes), ..record(Verdict::Unknown, "short") }
     };
     let mut night = night(1, vec![lacking("kill", "flap"); 2]);
     assert_eq!(judged(&night, &[]), "unknown: short, 2, unknown");

@@ -3,9 +3,10 @@
 mod entries;
 mod failures;
 mod series;
+mod stored;
 
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
-use super::plan::RunId;
+use super::plan::{NightPlan, RunId};
 use super::record::RunRecord;
 use super::rows::compared_nights;
 use super::summary::NightSummary;
@@ -13,8 +14,10 @@ use super::{formats, html, plan_file::parse};
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use crate::nights::merge::merge;
+use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
 use reader::verdicts::{Check, Verdict, VerdictDocument};
 use records::values::seed::Seed;
+use serde_json::json;
 use std::io::Write;
 use std::path::Path;
 
@@ -35,8 +38,11 @@ fn header(day: u8, shard: Shard) -> NightHeader {
     }
 }
 
-fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
-    checked(vec![Check::new("crashes", verdict, message)], suspects)
+fn record(verdict: Verdict, message: &str) -> RunRecord {
+    match verdict {
+        Verdict::Invalid => failed(message),
+        _ => checked(vec![Check::new("assertions", verdict, message)]),
+    }
 }
 
 fn recorded(checks: Vec<Check>) -> RunRecord {
@@ -45,23 +51,35 @@ fn recorded(checks: Vec<Check>) -> RunRecord {
     RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"))
 }
 
-/// Returns a run as an earlier release recorded it. `failures` tests the runs that have signatures.
-fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
-    as_released(&recorded(checks), |json| json["suspects"] = suspects.into())
+/// Returns a run with these checks. Unless they say otherwise, it has tested all that it was asked to.
+fn checked(mut checks: Vec<Check>) -> RunRecord {
+    if checks.iter().all(|check| check.name != "coverage") {
+        checks.push(Check::new("coverage", Verdict::Valid, ""));
+    }
+    recorded(checks)
 }
 
-/// Reads a run as a release without signatures would have written it, after an edit.
-fn as_released(run: &RunRecord, edit: impl FnOnce(&mut serde_json::Value)) -> RunRecord {
-    let mut json = serde_json::json!(run);
-    json.as_object_mut()
-        .unwrap()
-        .retain(|key, _| !["failures", "obstacle", "reach"].contains(&&**key));
-    edit(&mut json);
-    serde_json::from_value::<RunRecord>(json).unwrap().upgraded()
+fn assertion(name: &str) -> DistinctFailure {
+    DistinctFailure::new(Signature::new(FailureKind::Assertion, name), Gravity::WrongAnswer, name)
 }
 
-fn failed(message: &str, suspects: &[&str]) -> RunRecord {
-    record(Verdict::Invalid, message, suspects)
+/// Returns a check in which the assertions with these names are broken.
+fn broken(names: &[&str]) -> Check {
+    let mut check = Check::new("assertions", Verdict::Invalid, names[0]);
+    check.set_failures(names.iter().map(|name| assertion(name)));
+    check
+}
+
+fn failed(name: &str) -> RunRecord {
+    checked(vec![broken(&[name])])
+}
+
+fn plan_with(known: &str, reason: &str) -> NightPlan {
+    parse(
+        "plan",
+        &format!("[[runs]]\n[[known]]\nid = {}\nreason = {}", json!(known), json!(reason)),
+    )
+    .unwrap()
 }
 
 fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
@@ -79,23 +97,23 @@ fn rows(summary: &NightSummary<'_>) -> Vec<String> {
     rows.collect()
 }
 
-/// The id of `failed("lost", &["kill"])`. Users' plans hold such ids, so it must never change.
-const LOST: &str = "14ac2d-kill";
+fn lost_id() -> String {
+    assertion("lost").id()
+}
 
-/// Returns a night of 12 runs, with `LOST` listed as known.
+/// Returns a night of 12 runs, with the assertion `lost` listed as known.
 fn listed(day: u8, mut runs: Vec<RunRecord>) -> NightJournal {
-    runs.resize(12, record(Verdict::Valid, "fine", &[]));
+    runs.resize(12, record(Verdict::Valid, "fine"));
     let mut night = night(day, runs);
-    let plan = format!("[[runs]]\n[[known]]\nid = '{LOST}'\nreason = 'bug 7'");
-    night.header.plan = parse("plan", &plan).unwrap();
+    night.header.plan = plan_with(&lost_id(), "bug 7");
     night
 }
 
 #[test]
 fn six_nights_have_the_right_verdicts_words_and_commits() {
     use Verdict::{Invalid, Valid};
-    let bug = vec![failed("lost", &["kill"]); 4];
-    let other = vec![failed("stuck", &["kill"])];
+    let bug = vec![failed("lost"); 4];
+    let other = vec![failed("stuck")];
     let nights = [
         // Each row is the next night. The bug is listed from the second night on.
         (&bug, Invalid, "<failure", ["NEW ID", "Runs: 4 of 12\n"]),
@@ -121,7 +139,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
             night.header.plan.known.clear();
         }
         let summary = NightSummary::new(&night, &earlier);
-        let text = formats::markdown(&summary).replace(LOST, "ID");
+        let text = formats::markdown(&summary).replace(&lost_id(), "ID");
         assert_eq!(summary.verdict, verdict, "{text}");
         assert!(parts.iter().all(|part| text.contains(part)), "{text}");
         assert!(
@@ -132,7 +150,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
     }
 
     let mut accepted = listed(8, bug.clone());
-    accepted.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
+    accepted.header.plan = plan_with(&lost_id(), "bug 8");
     assert_eq!(
         NightSummary::new(&accepted, &earlier).verdict,
         Valid,
@@ -142,7 +160,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
 
 #[test]
 fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
-    let bad = listed(1, vec![failed("lost", &["kill"]); 4]);
+    let bad = listed(1, vec![failed("lost"); 4]);
     let good = listed(1, Vec::new());
     let earlier = [vec![bad.clone(); 35], vec![good; 3], vec![bad.clone(); 2]].concat();
     let mut tonight = bad;
@@ -154,7 +172,7 @@ fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
         "the entry is older than the return"
     );
 
-    tonight.header.plan.known.insert(LOST.into(), "bug 8".to_owned());
+    tonight.header.plan = plan_with(&lost_id(), "bug 8");
     let compared = compared_nights(&tonight, earlier.into_iter());
     assert_eq!(
         NightSummary::new(&tonight, &compared).verdict,
@@ -167,24 +185,20 @@ fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
 #[test]
 fn a_known_failure_hides_no_other_result() {
     use Verdict::{Error, Invalid, Unknown, Valid};
-    let crash = || Check::new("crashes", Invalid, "lost");
     let beside =
-        |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
-    let twice = checked(vec![crash().fact("unexplained", vec!["lost", "other"])], &["kill"]);
+        |name, verdict| checked(vec![broken(&["lost"]), Check::new(name, verdict, "other")]);
+    let twice = checked(vec![broken(&["lost", "other"])]);
     for (run, verdict, part) in [
-        // The entry does not accept the same message after other faults, or after none.
-        (failed("lost", &["pause"]), Invalid, "2 of 12"),
-        (failed("lost", &[]), Invalid, "1 new"),
-        // A run with the known crash has a second failure.
-        (beside("replicas", Invalid), Invalid, "Example: Other"),
-        (twice, Invalid, "Example: Other"),
-        (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
+        (failed("lost"), Valid, "KNOWN"),
+        // A run with the known failure has a second failure.
+        (beside("replicas", Invalid), Invalid, "Example: other"),
+        (twice, Invalid, "Example: other"),
+        (record(Unknown, "slow"), Unknown, "not everything was tested"),
         // Another run could have shown what this one left undecided.
         (beside("linearizable", Unknown), Valid, "may have missed"),
         (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
-        (failed("lost", &["pause", "kill"]), Valid, "KNOWN"),
     ] {
-        let night = listed(1, vec![failed("lost", &["kill"]), run]);
+        let night = listed(1, vec![failed("lost"), run]);
         let summary = NightSummary::new(&night, &[]);
         let text = formats::markdown(&summary);
         assert!(summary.verdict == verdict && text.contains(part), "{text}");
@@ -192,7 +206,7 @@ fn a_known_failure_hides_no_other_result() {
     }
 
     for (run, verdict) in [
-        // If every run leaves a check undecided, the known crash hides its result. Only coverage is excused.
+        // If every run leaves a check undecided, the known failure hides its result. Only coverage is excused.
         (beside("linearizable", Unknown), Unknown),
         (beside("programs", Error), Unknown),
         (beside("coverage", Unknown), Valid),
@@ -202,20 +216,11 @@ fn a_known_failure_hides_no_other_result() {
 }
 
 #[test]
-fn a_crash_in_another_file_is_another_failure() {
-    let places = ["/x/a.go:1", "/y/a.go:2", "/x/b.go:1"];
-    let runs = places.map(|place| failed(&format!("nil ({place})"), &[]));
-    let old = as_released(&runs[0], |json| json["symptoms"][0]["file"] = ().into());
-    let found = rows(&NightSummary::new(&night(2, runs.to_vec()), &[night(1, vec![old])]));
-    assert_eq!(found, ["nil, 1, new", "nil, 2, old"]);
-}
-
-#[test]
 fn only_decided_runs_of_the_same_command_show_that_a_failure_is_gone() {
-    let earlier = [night(1, vec![failed("lost", &["kill"]); 12])];
+    let earlier = [night(1, vec![failed("lost"); 12])];
     let mut without_faults = listed(2, Vec::new());
     without_faults.header.plan = parse("plan", "[[runs]]\nfaults = 'none'").unwrap();
-    let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")], &[]);
+    let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")]);
     for night in [without_faults, listed(2, vec![unknown; 12])] {
         assert_eq!(rows(&NightSummary::new(&night, &earlier)).pop().unwrap(), "lost, 12, absent");
     }
@@ -271,23 +276,24 @@ fn shards_share_all_runs_and_take_about_equally_long() {
 
 #[test]
 fn new_failures_come_first_and_old_ones_are_missed() {
-    let earlier = [
-        night(2, vec![failed("lost", &["kill"]), failed("rare", &[])]),
-        night(1, vec![failed("lost", &["kill"])]),
-    ];
-    let today = night(3, vec![failed("lost", &["pause", "kill"]), failed("stuck", &["kill"])]);
+    let earlier = [night(2, vec![failed("lost"), failed("rare")]), night(1, vec![failed("lost")])];
+    let today = night(3, vec![failed("lost"), failed("stuck")]);
     let summary = NightSummary::new(&today, &earlier);
     assert_eq!(rows(&summary)[..2], ["stuck, 1, new", "lost, 1, old"]);
     assert_eq!(rows(&summary)[2..], ["rare, 1, absent"]);
-    let gone = &serde_json::json!(summary)["gone"];
-    assert!(gone[0]["kind"] == "rare" && gone[0]["status"] == "absent" && gone[1].is_null());
+    let gone = &json!(summary)["gone"];
+    assert!(
+        gone[0]["id"] == assertion("rare").id()
+            && gone[0]["status"] == "absent"
+            && gone[1].is_null()
+    );
 }
 
 #[test]
 fn only_a_complete_night_of_valid_runs_is_valid() {
     use Verdict::{Error, Invalid, Unknown, Valid};
     let of = |verdicts: &[Verdict]| {
-        night(1, verdicts.iter().map(|verdict| record(*verdict, "text", &[])).collect())
+        night(1, verdicts.iter().map(|verdict| record(*verdict, "text")).collect())
     };
     let mut untested = of(&[Valid]);
     untested.header.plan = parse("plan", "[[runs]]\nnodes = [3, 5]").unwrap();
@@ -311,11 +317,10 @@ fn only_a_complete_night_of_valid_runs_is_valid() {
 #[test]
 fn the_text_of_a_system_stays_text() {
     let text = "<img src=x> | \u{1b}c";
-    let mut journal =
-        night(1, vec![RunRecord { system: text.to_owned(), ..failed(text, &[text]) }]);
+    let mut journal = night(1, vec![RunRecord { system: text.to_owned(), ..failed(text) }]);
+    journal.header.plan = plan_with(text, text);
     journal.header.plan.name = text.to_owned();
     journal.header.commit = Some(text.to_owned());
-    journal.header.plan.known.insert(text.into(), text.to_owned());
     journal.gaps.insert(text.to_owned());
     let summary = NightSummary::new(&journal, &[]);
     for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {
@@ -329,7 +334,7 @@ fn the_text_of_a_system_stays_text() {
 #[test]
 fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let results = tempfile::tempdir().unwrap();
-    let run = || JournalLine::Run(Box::new(failed("lost", &[])));
+    let run = || JournalLine::Run(Box::new(failed("lost")));
     let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
 
     writer.append(run()).unwrap();
@@ -416,7 +421,7 @@ fn merging_drops_no_failure_silently() {
     let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
         .map(|shard| {
             let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
-            writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
+            writer.append(JournalLine::Run(Box::new(failed("lost")))).unwrap();
             writer.journal.folder
         });
 
@@ -431,8 +436,8 @@ fn merging_drops_no_failure_silently() {
 fn a_seeded_bug_that_was_not_found_is_named() {
     let plan = parse("plan", "[[runs]]\nbug = ['local-read', 'double-vote']").unwrap();
     let of = |combination, run| RunRecord { id: RunId { repetition: 0, combination }, ..run };
-    let valid = || RunRecord { is_bug_triggered: true, ..record(Verdict::Valid, "", &[]) };
-    let mut journal = night(1, vec![of(0, valid()), of(0, failed("crash", &[])), of(1, valid())]);
+    let valid = || RunRecord { is_bug_triggered: true, ..record(Verdict::Valid, "") };
+    let mut journal = night(1, vec![of(0, valid()), of(0, failed("crash")), of(1, valid())]);
     journal.header.plan = plan;
 
     let summary = NightSummary::new(&journal, &[]);

@@ -73,7 +73,7 @@ impl<'a> Evidence<'a> {
         let mut examples = Vec::from_iter(
             setups.filter_map(|setup| Some((self.trials.slowest(setup)?, setup.clone()))),
         );
-        examples.extend(self.released_example());
+        examples.extend(self.example_of_cause());
         // A run that was shrunk from elsewhere names the original files, which a replay would not move to this checkout.
         let directory = judging::original_directory(self.run);
         examples.retain(|(folder, _)| judging::original_directory(folder) == directory);
@@ -87,14 +87,15 @@ impl<'a> Evidence<'a> {
         best
     }
 
-    /// Returns the example of a schedule that an earlier release has confirmed. Its rate is in its `rate.json`.
-    fn released_example(&self) -> Option<(RunFolder, Played)> {
+    /// Returns the example of the measured cause, if its folder has a rate of its own.
+    fn example_of_cause(&self) -> Option<(RunFolder, Played)> {
         let mut causes = causes::read(self.run).into_iter();
-        let cause = causes.find(|cause| self.sought.failure.has_id(&cause.id))?;
+        let cause = causes.find(|cause| cause.id == self.sought.failure.id())?;
         let mut trials = list_runs(&self.run.shrink_trials()).ok()?.into_iter();
         let folder = trials.find(|trial| trial.name() == cause.example)?;
         let command = RunCommand::default().with("replay", &cause.example);
-        folder.rate_json().exists().then(|| (folder, Played::of_schedule(&command, "")))
+        let has_rate = FailureRate::read(&folder, &self.sought.failure).runs > 0;
+        has_rate.then(|| (folder, Played::of_schedule(&command, "")))
     }
 
     /// Returns the run's own plan. A replay may pass before its end only if it is known when all counted runs failed.

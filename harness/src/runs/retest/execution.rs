@@ -71,8 +71,8 @@ pub(crate) fn retest_series(series: PastSeries, args: &RetestArgs) -> Result<Exi
     for (system, failure) in &distinct {
         // Two systems may share a signature, and the states of one say nothing about the other.
         let is_shared =
-            distinct.iter().any(|(its, other)| its != system && other.shares_id(failure));
-        if !is_shared && wanted.is_none_or(|wanted| wanted.shares_id(failure)) {
+            distinct.iter().any(|(its, other)| its != system && other.id() == failure.id());
+        if !is_shared && wanted.is_none_or(|wanted| wanted.id() == failure.id()) {
             let failed =
                 runs.iter().filter(|run| run.system == *system && settings.can_replay(run));
             let folders = Vec::from_iter(failed.map(|run| &run.folder));

@@ -7,7 +7,7 @@ use super::result::{Doubt, RetestResult};
 use super::{Replay, RetestSettings, states};
 use crate::batch::TrialLog;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, Reach, failures};
+use reader::verdicts::failures::{DistinctFailure, Reach};
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::duration;
@@ -102,12 +102,12 @@ impl Replays {
         document: &VerdictDocument,
     ) -> TrialOutcome {
         self.running -= 1;
-        let found = failures(document);
+        let found = &document.failures;
         let has_failed_fast = replay.fails_fast && !found.is_empty();
         let is_limited = replay.work_limit.is_some();
         let reach = Reach::of(document);
         let reach = if is_limited { reach.cut_short() } else { reach };
-        self.add_new_failures(&found, run);
+        self.add_new_failures(found, run);
 
         let is_shrunk = self.is_shrunk();
         let mut outcomes = Vec::new();
@@ -130,11 +130,11 @@ impl Replays {
                 answer.counts.add(outcome);
             }
 
-            answer.watch_for_successor(&found);
+            answer.watch_for_successor(found);
             // A shrunk schedule is evidence only about the followed failure.
             if !answer.is_new && (position == 0 || !is_shrunk) {
                 let failure = &answer.sought.failure;
-                self.log.keep(&self.failed, failure, &self.baseline.setup, (run, &found), outcome);
+                self.log.keep(&self.failed, failure, &self.baseline.setup, (run, found), outcome);
             }
             outcomes.push(outcome);
         }

@@ -6,7 +6,7 @@ use super::replays::Replays;
 use super::{Replay, Retest, RetestResult, RetestSettings};
 use reader::output::terminal::status;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -109,7 +109,7 @@ impl Retest for RunRetest {
             Some(confirming) if replay.position == 1 => confirming,
             _ => &mut self.deciding,
         };
-        let has_failure = !failures(document).is_empty();
+        let has_failure = !document.failures.is_empty();
         let words = match replays.add(replay, run, document) {
             TrialOutcome::Failed => "failed",
             TrialOutcome::Passed if has_failure => "passed, apart from another failure",

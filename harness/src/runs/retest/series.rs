@@ -7,7 +7,7 @@ use super::followed::{FollowedFailure, ReplayedRun, counts_under, is_listed_as};
 use super::{Replay, Retest, RetestResult, RetestSettings};
 use crate::nights::series::PastRun;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -64,7 +64,7 @@ impl SeriesRetest {
         let mut followed = Vec::new();
         for (system, failure) in distinct_failures(&runs) {
             listed.push((system.to_owned(), failure.clone()));
-            if wanted.is_none_or(|wanted| wanted.shares_id(failure)) {
+            if wanted.is_none_or(|wanted| wanted.id() == failure.id()) {
                 followed.push(FollowedFailure::new(&runs, system, failure, settings));
             }
         }
@@ -204,10 +204,10 @@ impl Retest for SeriesRetest {
     }
 
     fn add(&mut self, replay: &Replay, run: &RunFolder, document: &VerdictDocument) -> String {
-        let found = failures(document);
+        let found = &document.failures;
         let system = self.runs[replay.position].past.system.clone();
-        self.add_new_failures(&system, run, &found);
-        let known_ids = self.known_ids(&system, &found);
+        self.add_new_failures(&system, run, found);
+        let known_ids = self.known_ids(&system, found);
 
         let replayed = &mut self.runs[replay.position];
         replayed.running -= 1;

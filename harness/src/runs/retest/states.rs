@@ -8,7 +8,7 @@ use super::player::Player;
 use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
 use crate::engine::crash_states::{KeptState, KeptStateTrials};
 use reader::output::terminal::{announce, status::count};
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::DistinctFailure;
 use reader::verdicts::trials::TrialOutcome;
 use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
@@ -41,7 +41,7 @@ fn states_with(run: &RunFolder, failure: &DistinctFailure) -> Vec<KeptState> {
     // The failures of the whole run have the live crash in place of the same crash on a state.
     let checks = judging::read_verdict(run).into_iter().flat_map(|document| document.checks);
     let mut found =
-        Vec::from_iter(checks.flat_map(|check| failures(&VerdictDocument::of("", vec![check]))));
+        Vec::from_iter(checks.flat_map(|check| VerdictDocument::of("", vec![check]).failures));
     found.retain(|seen| seen.is_of_crash_state() && seen.signature == failure.signature);
     states.retain(|state| found.iter().any(|seen| seen.time == Some(state.restart.time)));
     states

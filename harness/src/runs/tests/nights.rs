@@ -10,7 +10,6 @@ use crate::nights::plan::RunId;
 use crate::nights::record::RunRecord;
 use crate::nights::{overview, plan_file};
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::failures;
 use records::values::seed::Seed;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -24,7 +23,7 @@ pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Out
     let first = combination.first;
     let code = Code::new([first], combination.is_slow);
     let first_night = FIRST_SEEDS.map(|seed| laboratory.run(&code, seed));
-    let found = first_night.iter().flat_map(|experiment| failures(experiment.run.verdict()));
+    let found = first_night.iter().flat_map(|experiment| &experiment.run.verdict().failures);
     let listed =
         BTreeSet::from_iter(found.filter(|one| first.is_known_by(one)).map(|one| one.id()));
     if listed.is_empty() {

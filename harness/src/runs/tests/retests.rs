@@ -6,7 +6,7 @@ use super::{Combination, Command, Outcome};
 use crate::batch::{CopyTrials, SeriesTrials};
 use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
 use faults::disk::Confined;
-use reader::verdicts::failures::{DistinctFailure, failures};
+use reader::verdicts::failures::DistinctFailure;
 use records::RunFolder;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -86,7 +86,7 @@ fn retest(
 ) -> Option<Box<dyn Retest>> {
     let runs = series.iter().map(|experiment| &experiment.run);
     let (run, all, wanted) = runs.clone().find_map(|run| {
-        let all = failures(run.verdict());
+        let all = run.verdict().failures.clone();
         let wanted = all.iter().find(|failure| combination.first.is_known_by(failure))?.clone();
         Some((run, all, wanted))
     })?;

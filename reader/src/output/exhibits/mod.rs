@@ -86,6 +86,8 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Recovery)) {
         stall::add_log_lines(check, sources);
     }
+    document.list_failures();
+
     let injections = injections(sources.receipts, &sources.history.nemesis);
     let Some(scene) = scene(document, &injections, sources.observations) else { return };
     let failed = gravest_position(&document.checks).map(|position| &mut document.checks[position]);

@@ -140,11 +140,14 @@ impl Inputs {
     pub(super) fn failure_lines(&self, checks: &[Check]) -> Vec<(&'static str, String)> {
         let mut lines = Origin::fault_lines(checks);
         let causes = self.folder.as_ref().map(records::causes::read).unwrap_or_default();
-        // `shrink` names the failures of an earlier release as `read_failures` does.
-        let failures = match &self.folder {
-            Some(folder) if !causes.is_empty() => judging::read_failures(folder),
-            _ => failures_of(checks),
-        };
+        let mut failures = failures_of(checks);
+        // `shrink` takes its ids from `read_failures`, which may judge the run again.
+        let is_listed = |id: &str| failures.iter().any(|failure| failure.id() == id);
+        if let Some(folder) = &self.folder
+            && !causes.iter().all(|cause| is_listed(&cause.id))
+        {
+            failures = judging::read_failures(folder);
+        }
         if self.folder.is_some() || failures.len() > 1 {
             lines.extend(failure_lines::labelled(&failures, &causes));
         }
@@ -180,7 +183,7 @@ impl Inputs {
         self.history.as_ref().is_some_and(|history| (history.operations.len() as u64) < judged)
     }
 
-    /// Adds explanations to a verdict that an older version of the harness wrote without them.
+    /// Explains the violations that the verdict has no explanation for.
     fn explain(&mut self) {
         let history = self.history.as_ref();
         let recording = Recording {
@@ -193,9 +196,11 @@ impl Inputs {
             observations: &self.observations,
             ..Recording::default()
         };
-        for check in self.verdict.iter_mut().flat_map(|verdict| &mut verdict.checks) {
+        let Some(verdict) = &mut self.verdict else { return };
+        for check in &mut verdict.checks {
             explain(check, &recording);
         }
+        verdict.list_failures();
     }
 
     /// Returns the time and the nodes of the failure, if the run has failed.
@@ -221,7 +226,7 @@ impl Inputs {
             .ok()
             .and_then(|text| serde_json::from_slice::<DeploymentRecord>(&text).ok())
             .map(|record| record.system);
-        inputs.verdict = document(&folder.verdict(), notes).map(VerdictDocument::upgraded);
+        inputs.verdict = document(&folder.verdict(), notes).map(verdicts::migrate::verdict);
         let receipts = LineFile::of_run(folder.faults(), "faults").read();
         inputs.receipts = lines(receipts, &folder.faults(), notes);
         inputs.observations = lines(Observation::read_all(folder), &folder.cluster(), notes);

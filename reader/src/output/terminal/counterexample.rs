@@ -8,7 +8,6 @@ use super::timeline;
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits, failure_lines};
 use crate::verdicts::explanation::{self, Origin};
-use crate::verdicts::failures::failures;
 use crate::verdicts::{Check, CheckName, Explanation, Verdict, VerdictDocument, fact};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
@@ -54,11 +53,11 @@ pub(super) fn lines(document: &VerdictDocument, is_verbose: bool, style: &Style)
 
 /// Names the gravest failure, and gives a row to each other one. An invalid check that adds no failure also gets a row.
 fn list(document: &VerdictDocument, style: &Style) -> Vec<String> {
-    let failures = failures(document);
+    let failures = &document.failures;
     let mut lines = Vec::new();
     // A history from a file has one check, and no command takes its id.
     if document.checks.len() > 1 || failures.len() > 1 {
-        let gravest = failure_lines::gravest(&failures);
+        let gravest = failure_lines::gravest(failures);
         lines.extend(
             gravest.map(|text| style.hanging("  ", &format!("Failure: {}", printable(&text)))),
         );

@@ -15,7 +15,6 @@ mod log;
 mod output;
 pub mod program;
 pub mod progress;
-mod released;
 pub mod status;
 pub mod style;
 pub mod summary;

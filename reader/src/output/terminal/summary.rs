@@ -12,7 +12,7 @@ use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::output::next_steps;
 use crate::verdicts::checks::raft;
 use crate::verdicts::explanation::ShownChecks;
-use crate::verdicts::failures::{DistinctFailure, failures};
+use crate::verdicts::failures::DistinctFailure;
 use crate::verdicts::judging::model_flag;
 use crate::verdicts::{
     Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation, fact,
@@ -22,9 +22,6 @@ use records::values::exit::Failure;
 use records::values::text::shell_path;
 use records::values::text::{label, printable};
 use std::time::Duration;
-
-pub use super::released::series_conclusion;
-pub use super::released::{recurrence, series_totals};
 
 /// The maximum number of undecided keys to list. The rest are only counted.
 const MAX_UNDECIDED: usize = 3;
@@ -286,7 +283,7 @@ pub fn one_line(
         injected => parts.push(count(injected, "fault")),
     }
 
-    let ids = Vec::from_iter(failures(document).iter().map(DistinctFailure::id));
+    let ids = Vec::from_iter(document.failures.iter().map(DistinctFailure::id));
     if !ids.is_empty() {
         parts.push(printable(&ids.join(", ")));
     } else if document.verdict == Verdict::Valid {
@@ -436,7 +433,7 @@ fn level_that_holds(document: &VerdictDocument) -> Option<String> {
 }
 
 /// Returns the report and the next command.
-pub(super) fn next(
+fn next(
     document: &VerdictDocument,
     context: &Context,
     style: &Style,

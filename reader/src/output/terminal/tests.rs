@@ -164,15 +164,15 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
     assert_eq!(status::omissions(&plan, false, true).len(), 2, "a series plays `starve` too");
 }
 
-fn document(verdict: Verdict, check: Check) -> VerdictDocument {
+fn document(verdict: Verdict, mut check: Check) -> VerdictDocument {
+    crate::verdicts::migrate::add_fault_bars(&mut check);
     let counts = OutcomeCounts { ok: 70_911, fail: 1_852, info: 41 };
+    let checks = vec![check, Check::new("crashes", Verdict::Valid, "every exit was injected (7)")];
     VerdictDocument {
         verdict,
-        provisional: false,
-        checks: vec![check, Check::new("crashes", Verdict::Valid, "every exit was injected (7)")],
         counts: std::iter::once(("read".to_owned(), counts)).collect(),
         seconds: Seconds { run: 60.0, work: 58.0, check: 1.3 },
-        ..VerdictDocument::provisional("20261120-152419-register-7")
+        ..VerdictDocument::of("20261120-152419-register-7", checks)
     }
 }
 
@@ -330,12 +330,6 @@ fn summaries(plain: Style) -> String {
     text.push_str(&summary::render_with(&failed, &context(), &plain, true));
     text.push_str(&files::judged("history.edn", "register", &failed, &plain));
     text.push_str(&summary::first_failure(&failed, &context(), &plain));
-    text.push_str(&summary::series_conclusion(&failed, &context(), &plain));
-
-    let verdicts = [Verdict::Valid, Verdict::Valid, Verdict::Unknown];
-    text.push_str(&summary::series_totals(&verdicts, Some(3), &plain));
-    text.push_str(&summary::series_totals(&[Verdict::Valid, Verdict::Invalid], None, &plain));
-    text.push_str(&summary::series_totals(&[Verdict::Error], Some(20), &plain));
 
     let failure = Failure::environment("n3 did not become ready within 10 s")
         .details(["its last line".to_owned()])

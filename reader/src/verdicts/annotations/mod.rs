@@ -127,7 +127,7 @@ fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> O
     }
     let scene = scene(document, facts.injections, facts.observations)?;
     let gravest = super::failures::gravest_position(&document.checks)?;
-    let failure = super::failures::failures(document).into_iter().next()?;
+    let failure = super::failures::failures_of(&document.checks).into_iter().next()?;
     let check = &mut document.checks[gravest];
     let mut origin = Origin::of(check);
     if let Some(violation) = check.violations.first_mut() {

@@ -73,9 +73,7 @@ impl FailedTrial<'_> {
                     let status = ExitStatus::Code(128 + signal);
                     status.is_crash_signal() && what.contains(&format!("({status})"))
                 };
-                let crash =
-                    DistinctFailure::of_crash(details, signal.or((1..32).find(is_of_shell)));
-                crash.with_former_id(details, signal)
+                DistinctFailure::of_crash(details, signal.or((1..32).find(is_of_shell)))
             }
         };
 
@@ -212,7 +210,7 @@ fn with_failure(mut check: Check, trial: &FailedTrial<'_>, has_own_model: bool) 
     check.verdict = Verdict::Invalid;
     check.set_reason(is_wrong_answer.then_some(Reason::WrongData));
     let symptom = if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
-    check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
+    check = check.at_nodes(&[state.node]).with_symptoms([symptom.to_owned()]);
     explain(&mut check, folder, state, failure);
     check
 }

@@ -12,7 +12,6 @@ use records::logs::crash::find_before;
 use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, STEADY, restart_advice};
 use records::plan::KindProfile;
 use records::recovery::{Wait, time_between};
-use records::released;
 use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
 use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
@@ -54,7 +53,6 @@ const STORAGE_ERRORS: [&str; 14] = [
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let Exits {
         failures,
-        unexplained,
         first_crashed,
         is_first_from_sanitizer,
         mut doubtful,
@@ -86,10 +84,10 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         ..Check::of(CheckName::Crashes, verdict, message)
     }
     .at_nodes(first_crashed.as_slice())
-    .with_symptom(unexplained.first().cloned())
+    .with_symptoms(headlines.first().cloned())
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
-    .with(fact::UNEXPLAINED, unexplained);
+    .with(fact::UNEXPLAINED, headlines);
 
     if is_first_from_sanitizer {
         check.set(fact::SANITIZER, true);
@@ -105,8 +103,6 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
 struct Exits {
     /// A failure for each exit that nothing explains.
     failures: Vec<DistinctFailure>,
-    /// The same exits, worded as in earlier releases. Old ids are hashes of these texts.
-    unexplained: Vec<String>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
     is_first_from_sanitizer: bool,
@@ -170,7 +166,7 @@ impl Exits {
     }
 
     fn add_crash(&mut self, crash: Crash<'_>, facts: &Facts<'_>) {
-        let text = describe(crash, reason(crash));
+        let text = describe(crash);
         // A busy machine can explain a node that did not come up in time, but no other crash.
         let is_late = matches!(crash.kind, CrashKind::NotReady | CrashKind::Loop(_));
         if is_late && is_excused(facts, crash.time) {
@@ -180,10 +176,6 @@ impl Exits {
                 self.first_crashed = Some(crash.node);
                 self.is_first_from_sanitizer = !is_late && is_sanitizer_report(crash.log);
             }
-            // The fact `unexplained` keeps the wording of earlier releases.
-            let lines = released::crash::excerpt(&released::crash::shortened(crash.log));
-            let last_line = lines.last().map(|line| (*line).to_owned());
-            self.unexplained.push(describe(crash, released::crash::message(&lines).or(last_line)));
 
             let code = match crash.kind {
                 CrashKind::Exit(RecordedStatus::Code(code)) if crash.signal().is_none() => {
@@ -193,8 +185,7 @@ impl Exits {
             };
             let failure = match crash.kind {
                 CrashKind::NotReady => DistinctFailure::not_ready(),
-                _ => DistinctFailure::of_exit(crash.log, crash.signal(), code)
-                    .with_former_id_of(crash),
+                _ => DistinctFailure::of_exit(crash.log, crash.signal(), code),
             };
             self.failures.push(DistinctFailure {
                 headline: text,
@@ -246,12 +237,11 @@ fn unfinished_loop(facts: &Facts<'_>, wanted: NodeId) -> Option<String> {
     })
 }
 
-/// Describes a crash. The ids of known failures hash these words, so they must not change.
-fn describe(crash: Crash<'_>, reason: Option<String>) -> String {
+fn describe(crash: Crash<'_>) -> String {
     let Crash { time, node, kind, log } = crash;
     let at = time.as_seconds();
     let ended = format!("{node} ended by itself at {at:.1} s");
-    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+    let reason = reason(crash).map(|reason| format!(": {reason}")).unwrap_or_default();
     match kind {
         CrashKind::NotReady => format!("{node} did not become ready after a restart, at {at:.1} s"),
         CrashKind::Loop(status) => {

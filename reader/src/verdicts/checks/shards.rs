@@ -128,7 +128,7 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
         if let Some((contradiction, text)) = comparison.compare(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
             let mut check = check(Verdict::Invalid, message)
-                .with_symptom(Some(text.clone()))
+                .with_symptoms([text.clone()])
                 .fact("differences", vec![text]);
             check.set_failures([contradiction.failure(&check)]);
             return check;

@@ -108,6 +108,8 @@ pub(crate) const FAILOVER_SEEN: FactKey<bool> = FactKey::new("failover_seen");
 pub(crate) const SILENT_AFTER_CRASH: FactKey<bool> = FactKey::new("silent_after_crash");
 /// A shorter text than the message, if exhibits show the details.
 pub(crate) const HEADLINE: FactKey<String> = FactKey::new("headline");
+/// What the first failure was, if no reason says that.
+pub(crate) const SYMPTOM: FactKey<String> = FactKey::new("symptom");
 /// The codes or symptoms of the failures that differ from the first.
 pub(crate) const OTHER_FAILURES: FactKey<Vec<String>> = FactKey::new("other_failures");
 /// The moment at which the last fault before the failure struck.

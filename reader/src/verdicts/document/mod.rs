@@ -5,7 +5,8 @@ pub(crate) mod fact;
 
 pub use codes::{CheckName, RaftRule, Reason};
 
-use fact::{FactKey, OTHER_FAILURES};
+use super::failures::{DistinctFailure, failures_of, with_ids};
+use fact::{FactKey, OTHER_FAILURES, SYMPTOM};
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -24,15 +25,18 @@ const CAUSE_WARNINGS: FactKey<Vec<String>> = FactKey::new("cause_warnings");
 const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
 
 /// The result of judging a run or history.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct VerdictDocument {
     /// The format version of this document, 1.
     pub format: u32,
     /// The worst of the checks.
     pub verdict: Verdict,
     /// Whether the run is still in progress, or its harness was killed before the verdict.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub provisional: bool,
+    /// The distinct failures of all checks, the gravest first. An invalid run has at least one.
+    #[serde(default, serialize_with = "with_ids")]
+    pub failures: Vec<DistinctFailure>,
     /// All checks, starting with the workload's.
     pub checks: Vec<Check>,
     /// The outcomes of operations, by function.
@@ -58,6 +62,7 @@ impl VerdictDocument {
             format: Self::FORMAT,
             verdict: Verdict::Unknown,
             provisional: true,
+            failures: Vec::new(),
             checks: Vec::new(),
             counts: BTreeMap::new(),
             coverage: Coverage::default(),
@@ -69,7 +74,13 @@ impl VerdictDocument {
 
     /// Returns the final document with these checks, and without figures.
     pub fn of(run: &str, checks: Vec<Check>) -> Self {
-        Self { verdict: Self::worst(&checks), provisional: false, checks, ..Self::provisional(run) }
+        Self {
+            verdict: Self::worst(&checks),
+            provisional: false,
+            failures: failures_of(&checks),
+            checks,
+            ..Self::provisional(run)
+        }
     }
 
     /// Returns whether this verdict is never overwritten. That of a run that failed is not final.
@@ -192,8 +203,21 @@ impl Check {
         if self.verdict == Verdict::Invalid { self.with(NODES, nodes.to_vec()) } else { self }
     }
 
+    /// Returns the nodes of the first failure. If the check has recorded none, they are those that its message names.
     pub(crate) fn failed_nodes(&self) -> Vec<NodeId> {
-        self.get(NODES).unwrap_or_else(|| self.released_nodes())
+        self.get(NODES).unwrap_or_else(|| named_nodes(&self.message))
+    }
+
+    /// Records each different symptom, starting with that of the first failure.
+    pub(crate) fn with_symptoms(mut self, symptoms: impl IntoIterator<Item = String>) -> Self {
+        symptoms.into_iter().for_each(|symptom| self.add_distinct(SYMPTOM, symptom));
+        self
+    }
+
+    /// Returns what the first failure was. If the check has recorded no symptom, that is the start of its message.
+    pub(crate) fn symptom(&self) -> &str {
+        let first_clause = || self.message.split([':', ';']).next().unwrap_or_default();
+        self.get_str(SYMPTOM).unwrap_or_else(first_clause)
     }
 
     /// Sets the reason, or records it as that of another failure if the check has one already.
@@ -202,7 +226,7 @@ impl Check {
     }
 
     /// Stores the first failure under `key`, and each different one under [`OTHER_FAILURES`].
-    pub(crate) fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
+    fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
         let Some(first) = self.get_str(key) else { return self.set(key, failure) };
         if first != failure && !self.get(OTHER_FAILURES).unwrap_or_default().contains(&failure) {
             self.push(OTHER_FAILURES, failure);
@@ -266,6 +290,11 @@ impl Check {
     }
 }
 
+/// Returns the nodes that a text names.
+pub(crate) fn named_nodes(text: &str) -> Vec<NodeId> {
+    text.split(|c: char| !c.is_alphanumeric()).flat_map(str::parse::<NodeId>).collect()
+}
+
 /// A key that the search could not decide.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UnknownKey {
@@ -303,8 +332,7 @@ pub struct Violation {
     pub sentences: Vec<String>,
     /// Faults that were in effect during the operations of the counterexample.
     pub faults: Vec<Overlap>,
-    /// The violation in the user's terms. Only the first violations of a check are explained. Old documents lack this
-    /// field.
+    /// The violation in the user's terms. Only the first violations of a check are explained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
 }

@@ -308,13 +308,13 @@ mod tests {
             (&drift, &drift, "clock n2 slowed by 40000 ppm"),
             // The system's bound has reduced the step.
             (&step, &json!({"step_ms": -500}), "clock n2 set back by 500.0 ms"),
-            // An earlier release did not record the step, and that of the schedule may be too large.
+            // The receipt lacks the step, and that of the schedule may be too large.
             (&step, &json!(null), "clock n2"),
         ] {
             let receipt = receipt("clock", &json!({"how": how, "evidence": {"applied": applied}}));
             let fault = &injections(&[receipt], &[])[0];
             assert_eq!(fault.caption(), caption);
-            assert_eq!(Overlap::from(fault).released_injection().nodes, [NodeId(2)], "{caption}");
+            assert_eq!(fault.nodes, [NodeId(2)], "{caption}");
         }
     }
 
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_detail_has_the_caption_of_its_values() {
+    fn a_stored_detail_has_the_caption_of_its_values() {
         let alone = both(&[2], &[1, 3]);
         let bridged = both(&[1], &[3]);
         for (fault, shape, cut, caption) in [
@@ -347,7 +347,7 @@ mod tests {
             ("partition", Some("bridge"), &bridged, "network partition n1 ┃ n3 bridged by n2"),
         ] {
             let new = &injections(&[receipt(fault, &json!({"shape": shape, "cut": cut}))], &[])[0];
-            let old = Overlap::from(new).released_injection();
+            let old = crate::verdicts::migrate::injection(&Overlap::from(new));
             assert_eq!([new.caption(), old.caption()], [caption; 2]);
             assert_eq!(new.targets(), old.targets());
         }

@@ -133,7 +133,8 @@ mod tests {
             coverage,
             Check::new("power", Verdict::Valid, "up to 3 open"),
         ];
-        ShownChecks::new(&crate::verdicts::VerdictDocument::of("old", checks).upgraded().checks)
+        let stored = crate::verdicts::VerdictDocument::of("old", checks);
+        ShownChecks::new(&crate::verdicts::migrate::verdict(stored).checks)
     }
 
     #[test]

@@ -12,7 +12,7 @@ use records::{Observation, Observed, Role};
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
 /// The maximum number of faults to name.
-pub(super) const FAULTS_LIMIT: usize = 6;
+pub(in crate::verdicts) const FAULTS_LIMIT: usize = 6;
 /// The maximum number of new leaders to name.
 const LEADERS_LIMIT: usize = 4;
 /// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
@@ -275,8 +275,10 @@ fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
     let caption = |overlap: &Overlap| {
         let is_same =
             |fault: &&Injection| fault.start == overlap.start && Overlap::from(*fault) == *overlap;
-        let found = injections.iter().find(is_same).cloned();
-        found.unwrap_or_else(|| overlap.released_injection()).summary()
+        match injections.iter().find(is_same) {
+            Some(fault) => fault.summary(),
+            None => format!("{} {}", overlap.fault, overlap.detail),
+        }
     };
     let earlier = violation.faults.len().saturating_sub(FAULTS_LIMIT);
     violation.faults[earlier..].iter().map(caption).collect()

@@ -1,6 +1,5 @@
 //! Chooses the faults that are drawn with each violation.
 
-use super::circumstances::FAULTS_LIMIT;
 use super::{EXPLAINED, Origin, Window, effects, needed_rows};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::fact::FactKey;
@@ -8,7 +7,7 @@ use crate::verdicts::{Check, OperationRow};
 use history::Nanos;
 
 /// The fact of a check that has the [`FaultBar`]s of each explained violation.
-const FAULT_BARS: FactKey<Vec<Vec<FaultBar>>> = FactKey::new("fault_bars");
+pub(in crate::verdicts) const FAULT_BARS: FactKey<Vec<Vec<FaultBar>>> = FactKey::new("fault_bars");
 
 /// The words, the start and the end of a fault in a drawing.
 type FaultBar = (String, Nanos, Option<Nanos>);
@@ -46,13 +45,7 @@ fn bars_during(mut bars: Vec<Injection>, rows: &[&OperationRow]) -> Vec<FaultBar
     bars.iter().map(|bar| (bar.summary(), bar.start, bar.end)).collect()
 }
 
-/// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.
+/// Returns the faults to draw with a violation.
 pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
-    if let Some(stored) = check.get(FAULT_BARS) {
-        return stored.into_iter().nth(number).unwrap_or_default();
-    }
-    let is_named = Origin::fault_filter(check);
-    let faults = check.violations[number].faults.iter();
-    let shown = faults.filter(|fault| number > 0 || is_named(fault.start)).take(FAULTS_LIMIT);
-    shown.map(|fault| (fault.released_injection().caption(), fault.start, fault.end)).collect()
+    check.get(FAULT_BARS).and_then(|all| all.into_iter().nth(number)).unwrap_or_default()
 }

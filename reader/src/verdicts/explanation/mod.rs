@@ -39,12 +39,12 @@ mod window;
 mod tests;
 
 pub(crate) use checks::ShownChecks;
-pub(super) use circumstances::{fault_sentence, role_sentence};
+pub(super) use circumstances::{FAULTS_LIMIT, fault_sentence, role_sentence};
 pub(crate) use confirmed::restart_proof;
 pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
-pub(super) use fault_bars::add_fault_bars;
 pub(crate) use fault_bars::fault_bars;
+pub(super) use fault_bars::{FAULT_BARS, add_fault_bars};
 pub(crate) use first_sign::FirstSign;
 pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
 pub(crate) use last_state::last_state_operations;
@@ -302,7 +302,6 @@ fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> O
         all.get(position)
     };
     let row = match rule {
-        Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
         Culprit::LastOf(f) => answered.rfind(|row| {
             operation_at(row.operation).is_some_and(|operation| operation.f.as_str() == f)
         }),
@@ -382,7 +381,14 @@ fn reasons(
     // The advice stays, and so does the checker's first sentence if it says which operations are left out.
     let preamble_length = match advice_sentences {
         Some(advice_sentences) => advice_sentences + usize::from(violation.earlier.is_some()),
-        None => violation.released_preamble(),
+        None => sentences_before_proof(violation),
     };
     sentences.take(preamble_length).chain(diagnosis.reasons.iter().cloned()).collect()
+}
+
+/// Returns how many sentences of a violation precede the checker's proof.
+fn sentences_before_proof(violation: &Violation) -> usize {
+    let openings = [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
+    let is_proof = |sentence: &String| openings.iter().any(|words| sentence.contains(words));
+    violation.sentences.iter().take_while(|sentence| !is_proof(sentence)).count()
 }

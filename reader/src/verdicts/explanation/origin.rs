@@ -84,7 +84,7 @@ impl Origin {
     }
 
     /// Returns whether the drawing of the first violation shows the fault that took effect at `start`.
-    pub(super) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
+    pub(in crate::verdicts) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
         let starts = Self::of(check).prelude.starts;
         move |start| starts.as_ref().is_none_or(|starts| starts.contains(&start))
     }

@@ -39,7 +39,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         }
         Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
         Some(Programs) => "Your check passes once all faults have ended.",
-        Some(Crashes) if check.has(fact::SANITIZER) || check.has_released_sanitizer_report() => {
+        Some(Crashes) if check.has(fact::SANITIZER) => {
             "A node has no data race, memory error or other defect that its sanitizer finds."
         }
         Some(Crashes) => "A node keeps running unless a fault stops it.",

@@ -3,7 +3,7 @@
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::failures::{DistinctFailure, failures};
+use crate::verdicts::failures::{DistinctFailure, failures_of};
 use crate::verdicts::{Check, CheckName, Reason, VerdictDocument, fact};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
@@ -54,7 +54,7 @@ pub fn scene(
     let check = document.gravest_check()?;
     let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
-    let failure = failures(document).into_iter().next()?;
+    let failure = failures_of(&document.checks).into_iter().next()?;
 
     // The proof of a loss goes on to the final reads, long after the first sign.
     let is_proved_later =

@@ -204,7 +204,7 @@ fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_mis
     input.receipts = vec![receipt("pause", "n2", 27, 28), receipt("pause", "n2", 66, 67)];
 
     let document = judge(&input, &CheckOptions::default()).unwrap().0;
-    let failure = crate::verdicts::failures::failures(&document).remove(0);
+    let failure = &document.failures[0];
     let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
     // On k7, the right read begins at 20 ms and the stale one ends at 35 ms. Only the first pause lies between.
     assert_eq!((window, failure.suspects), ([20, 35], vec![27]));
@@ -214,7 +214,7 @@ fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_mis
 fn the_window_of_a_loss_ends_before_the_drain_that_proves_it() {
     let operations = "enqueue 1; enqueue 2; dequeue null 2; dequeue null null; drain null []";
     let document = judged("unordered-queue", operations, &[]);
-    let failure = crate::verdicts::failures::failures(&document).remove(0);
+    let failure = &document.failures[0];
     let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
     assert_eq!(window, [0, 25], "2 came out at 25 ms, and 1 never did");
     assert_eq!(
@@ -347,7 +347,7 @@ fn every_violation_has_a_kind_or_is_said_to_have_none() {
         ("queue", "enqueue 1; dequeue null; dequeue null 1", "illegal-order"),
         ("append", r#"txn [["append","x",1]]; txn [["r","x",[1,1]]]"#, "anomaly"),
     ] {
-        let found = crate::verdicts::failures::failures(&judged(workload, operations, &[]));
+        let found = judged(workload, operations, &[]).failures;
         let kinds =
             Vec::from_iter(found.into_iter().map(|failure| failure.signature.kind.to_string()));
         assert_eq!(kinds, [expected], "{operations}");

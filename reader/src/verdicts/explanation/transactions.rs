@@ -6,7 +6,7 @@ use workloads::AnomalySummary;
 
 /// Converts the workload's summary of an anomaly into a diagnosis.
 ///
-/// A cycle lacks a summary if it comes from the verdict of an earlier release.
+/// A cycle lacks a summary if it is explained after it was loaded from a file.
 pub(super) fn diagnose(
     violation: &Violation,
     summary: Option<&AnomalySummary>,

@@ -46,8 +46,7 @@ struct Identity {
 }
 
 impl DistinctFailure {
-    /// Returns the crash that the recorded lines of a log show, without its former ids. `signal` is the signal that ended
-    /// the process.
+    /// Returns the crash that the recorded lines of a log show. `signal` is the signal that ended the process.
     pub(in crate::verdicts) fn of_crash(log: &[String], signal: Option<i32>) -> Self {
         Self::of_exit(log, signal, None)
     }
@@ -117,9 +116,9 @@ impl DistinctFailure {
         }
     }
 
-    /// Returns the crash of a process that has printed these lines and exited, with its former ids.
+    /// Returns the crash of a process that has printed these lines and exited.
     pub fn of_output(log: &[String]) -> Self {
-        Self::of_crash(log, None).with_former_id(log, None)
+        Self::of_crash(log, None)
     }
 
     /// Returns the failure of a server that runs after a restart, but does not become ready.
@@ -239,7 +238,7 @@ impl Identity {
 }
 
 /// Returns the indexes of the last words before a report, if its message gives no reason or it follows another exception.
-pub(super) fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
+fn reason_before(lines: &[OutputLine<'_>], error: &FatalError) -> Vec<usize> {
     let earlier = &lines[..error.report.start];
     let earlier = Vec::from_iter(earlier.iter().map(|line| line.text.to_owned()));
     // Under faults, threads die of errors of the network at any time.
@@ -283,13 +282,12 @@ fn quote(lines: &[OutputLine<'_>], indexes: &BTreeSet<usize>) -> String {
     label(&Vec::from_iter(texts).join(" / "), TITLE_LIMIT)
 }
 
-/// Returns the error and the place of a crash, which is all that the signatures of 0.8.0 had.
-pub(crate) fn parts(error: String, cause: &Cause) -> CrashParts {
+fn parts(error: String, cause: &Cause) -> CrashParts {
     let place = Vec::from_iter(cause.functions.iter().chain(&cause.statement).map(String::as_str));
     CrashParts { error, place: place.join(" "), last_words: None }
 }
 
-pub(crate) fn error_words(error: &str) -> String {
+fn error_words(error: &str) -> String {
     with_one_eof(&without_details(error))
 }
 
@@ -302,7 +300,7 @@ pub(super) fn signal_name(signal: i32) -> String {
 }
 
 /// Only an exit and an abort are the program's own decision, which its last lines may explain.
-pub(super) fn is_sudden(signal: Option<i32>) -> bool {
+fn is_sudden(signal: Option<i32>) -> bool {
     signal.is_some_and(|signal| signal != libc::SIGABRT)
 }
 

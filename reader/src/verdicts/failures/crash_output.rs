@@ -1,9 +1,8 @@
 //! What a process printed when it crashed. Nights keep it, to compare it with the entries of `[[known]]`.
 
-use super::crash::reason_before;
-use super::last_words::{LastWords, OutputLine};
-use super::shape::{pattern, shape};
-use records::logs::crash::{find_before, is_foreign_frame};
+use super::last_words::OutputLine;
+use super::shape::pattern;
+use records::logs::crash::is_foreign_frame;
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -74,50 +73,6 @@ impl CrashOutput {
     /// Like [`Self::fits`], with the lines before the crash.
     pub fn fits_with_earlier_lines(&self, pattern: &Regex) -> bool {
         pattern.is_match([&self.earlier[..], &self.own].concat().join("\n").as_bytes())
-    }
-
-    /// Returns whether this is another crash than one of which only some lines are known. That is shown if this output
-    /// lacks a function or a last word of that `log`, or gives another reason before its report.
-    pub fn differs_from(&self, log: &[String]) -> bool {
-        let own = Vec::from_iter(self.earlier.iter().chain(&self.own).map(|line| shape(line)));
-        let lacks = |wanted: &str| !own.iter().any(|line| line.contains(wanted));
-
-        let has_reason = !self.reason_in(&self.own).is_empty();
-        if has_reason && self.reason_in(log).iter().any(|line| lacks(line)) {
-            return true;
-        }
-
-        let cause = find_before(log, self.signal).map(|error| error.cause).unwrap_or_default();
-        if !cause.functions.is_empty() {
-            return cause
-                .functions
-                .iter()
-                .chain(&cause.further_lines)
-                .any(|text| lacks(&shape(text)));
-        }
-
-        let lines = OutputLine::read_all(log);
-        let words = LastWords::of(&lines, super::crash::is_sudden(self.signal));
-        let last_specific = words.lines.iter().rfind(|index| lines[**index].is_specific);
-        // `own` lacks the middle of a long trace.
-        ends(words.lines.clone(), END_LINES / 2).iter().any(|index| {
-            let line = &lines[*index];
-            // A line that looks like the ordinary ones may only be a rare one of them.
-            let is_doubtful = !line.is_alarming
-                && !line.is_detail
-                && Some(index) != last_specific
-                && lines
-                    .iter()
-                    .any(|other| other.is_ordinary() && other.is_record == line.is_record);
-            !is_doubtful && lacks(&line.shape)
-        })
-    }
-
-    /// Returns the shapes of the lines that give the reason before the report in `log`.
-    fn reason_in(&self, log: &[String]) -> Vec<String> {
-        let Some(error) = find_before(log, self.signal) else { return Vec::new() };
-        let lines = OutputLine::read_all(log);
-        reason_before(&lines, &error).iter().map(|index| lines[*index].shape.clone()).collect()
     }
 
     /// Adds the output of a further occurrence to `outputs`. Of outputs that differ only in digits, and not in

@@ -1,13 +1,13 @@
 //! Tests the signatures of crashes. `testdata/traces` has the output of small real programs, with other folders.
 
-use super::{DistinctFailure, FailureKind, Signature};
+use super::DistinctFailure;
 use crate::verdicts::{Check, CheckName, Verdict};
 use records::fatal_error::uncaught;
 use records::logs::crash::record;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Each trace with the id that 0.7.0 printed for it, and its title.
+/// Each trace with the hash in its id, and its title.
 const TRACES: &str = r#"
 cpp-assert        fe1371 store: store.cc: void store::Log::Check(): Assertion `last' failed. · function unknown
 cpp-exception     766c8c terminate called after throwing an instance of 'std::out_of_range' / what():  vector::_M_range_check: __n (which is …) >= this->size() (which is …) · function unknown
@@ -44,8 +44,7 @@ fn recorded(output: &str) -> Vec<String> {
 }
 
 fn crash(output: &str, signal: Option<i32>) -> DistinctFailure {
-    let log = recorded(output);
-    DistinctFailure::of_crash(&log, signal).with_former_id(&log, signal)
+    DistinctFailure::of_crash(&recorded(output), signal)
 }
 
 fn name(output: &str, signal: Option<i32>) -> String {
@@ -54,18 +53,16 @@ fn name(output: &str, signal: Option<i32>) -> String {
 }
 
 #[test]
-fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_former_id() {
+fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_id() {
     let mut ids = BTreeSet::new();
     let mut table = "\n".to_owned();
     for file in TRACES.lines().filter_map(|row| row.split(' ').next()).skip(1) {
         let output = trace(file);
         let signal = file.ends_with("-signal").then_some(libc::SIGSEGV);
         let failure = crash(&output, signal);
-        let former_id = failure.former_ids[0].replace("crash-", "");
-        table += &format!("{file:17} {former_id} {}\n", name(&output, signal));
+        let hash = failure.id().replace("crash-", "");
+        table += &format!("{file:17} {hash} {}\n", name(&output, signal));
         assert!(ids.insert(failure.id()), "{file}");
-        let has_id_of_0_8 = failure.former_ids.len() == 1;
-        assert_eq!(has_id_of_0_8, !failure.title.contains("unknown, so"), "{file}");
         assert!(signal.is_some() || uncaught(&recorded(&output)).is_some(), "{file}");
 
         let elsewhere =
@@ -102,33 +99,18 @@ fn an_error_that_the_node_survived_names_no_crash() {
     // A fatal record is the error before any signal. A plain error record is so only before an abort.
     assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · function unknown");
     assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · function unknown");
-
-    let former = Signature::new(FailureKind::Crash, "ERROR no peer").id();
-    assert_eq!(
-        crash(&format!("ERROR no peer\n{served}"), Some(libc::SIGSEGV)).former_ids[0],
-        former
-    );
 }
 
 #[test]
-fn one_place_is_one_failure_with_all_its_former_ids() {
+fn one_place_is_one_failure() {
     let torn = trace("python-wrapped").replace("cannot start", "cannot go on");
     let empty =
         trace("python-wrapped").replace("Unterminated string starting at", "Expecting value");
     let crashes = [torn, empty].map(|output| crash(&output, None));
-    let former_ids = crashes.each_ref().map(|crash| crash.former_ids[0].clone());
     let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "");
     check.set_failures(crashes);
-    assert_eq!(Vec::from_iter(check.failures().iter().map(|one| &one.former_ids)), [&former_ids]);
+    assert_eq!(check.failures().len(), 1);
     assert_eq!(crash("panic: unexpected EOF", None).id(), crash("panic: EOF", None).id());
-}
-
-#[test]
-fn the_id_of_one_crash_never_accepts_another_with_the_same_former_id() {
-    let [bare, traced] = ["elected".to_owned(), trace("cpp-signal")]
-        .map(|output| crash(&output, Some(libc::SIGSEGV)));
-    assert_eq!(bare.former_ids[0], traced.former_ids[0]);
-    assert!(!bare.shares_id(&traced), "a former id that two crashes share must not join them");
 }
 
 #[test]
@@ -255,8 +237,7 @@ fn what_a_parser_has_left_over_tells_crashes_apart() {
     ] {
         let [one, other] = ["cannot_load_snapshot", "cannot_replay_wal"]
             .map(|cause| crash(&form.replace('%', cause), None));
-        assert!(!one.signature.may_equal(&other.signature) && !one.shares_id(&other), "{why}");
-        assert_eq!(one.former_ids.last(), other.former_ids.last(), "0.8.0 gave both one id: {why}");
+        assert!(!one.signature.may_equal(&other.signature) && one.id() != other.id(), "{why}");
     }
 }
 
@@ -286,7 +267,6 @@ fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
         crash(&format!("Illegal division by zero at db.pl line {line}."), None).signature
     };
     assert!(died(3).may_equal(&died(4)), "an edit may have moved the line");
-    assert!(!died(3).may_equal_in_one_build(&died(4)));
 
     let [one, other] = ["INFO cutting the log", "INFO loading a snapshot"]
         .map(|line| crash(line, Some(libc::SIGSEGV)).signature);
@@ -378,7 +358,7 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
         ),
     ] {
         let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
-        assert!(!one.shares_id(&other), "{why}");
+        assert!(one.id() != other.id(), "{why}");
     }
 }
 
@@ -398,7 +378,7 @@ fn a_cause_counts_behind_restarts_a_dump_a_poisoned_lock_or_a_watchdog() {
         [&(attempt.repeat(3) + "12:00:02 FATAL too many restarts"), dump, poisoned, &watchdog]
     {
         let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
-        shared.extend(one.shares_id(&other).then_some(one.title));
+        shared.extend((one.id() == other.id()).then_some(one.title));
     }
     assert!(shared.is_empty(), "{shared:#?}");
 }
@@ -413,7 +393,7 @@ fn other_lines_and_places_do_not_hide_the_place_of_the_last_words() {
     let mut shared = Vec::new();
     for form in [hooked, &after_trace] {
         let [one, other] = ["12", "31"].map(|line| crash(&form.replace('%', line), None));
-        shared.extend(one.shares_id(&other).then_some(one.title));
+        shared.extend((one.id() == other.id()).then_some(one.title));
     }
     assert!(shared.is_empty(), "{shared:#?}");
 }
@@ -424,14 +404,6 @@ fn a_single_rule_does_not_hide_the_last_line() {
         crash(&format!("12:00:01 INFO {step}\n-----\n12:00:02 INFO shutting down"), None)
     });
     assert_ne!(one.id(), other.id());
-}
-
-#[test]
-fn a_crash_with_a_long_trace_does_not_differ_from_its_own_log() {
-    let names =
-        ('a'..='z').flat_map(|a| ('g'..='k').map(move |b| format!("  called by {a}{b}x\n")));
-    let log = recorded(&format!("no entry\n{}bye", names.collect::<String>()));
-    assert!(!DistinctFailure::of_output(&log).outputs[0].differs_from(&log));
 }
 
 #[test]
@@ -468,11 +440,10 @@ fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
 }
 
 #[test]
-fn a_reason_before_a_vague_panic_keeps_the_id_of_0_8_as_a_former_id() {
+fn a_reason_before_a_vague_panic_may_be_there_by_chance() {
     let panic = go_panic("fatal error", "db.run");
     let [bare, explained] =
         ["", "ERROR no entry\n"].map(|log| crash(&format!("{log}{panic}"), None));
-    assert!(explained.has_id(&bare.id()));
     assert!(explained.signature.may_equal(&bare.signature), "the line may be there by chance");
 }
 

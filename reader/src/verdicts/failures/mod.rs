@@ -1,17 +1,16 @@
 //! The distinct failures of a run, which the terminal, the report, series, nights, `shrink` and `retest` all use.
 //!
-//! A check records its failures with [`Check::set_failures`], and [`failures`] lists those of all checks. Two failures
+//! A check records its failures with [`Check::set_failures`], and [`VerdictDocument::failures`] lists those of all checks. Two failures
 //! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
 //!
-//! `kind` lists the kinds, and `signature` gives ids. `crash` makes the failure of a crash, `reasons` that of any other kind or check, and `json`
-//! adds the list to `verdict.json`. `reach` says whether another run has a failure too, and what a run has tested.
+//! `kind` lists the kinds, and `signature` gives ids. `crash` makes the failure of a crash, and `reasons` that of any
+//! other kind or check. `reach` says whether another run has a failure too, and what a run has tested.
 //! A crash that was not understood is known by the `shape` of its `last_words`, and `crash_output` keeps what it printed.
 
 pub(crate) mod crash;
 mod crash_output;
 #[cfg(test)]
 mod crash_tests;
-mod json;
 mod kind;
 mod last_words;
 mod reach;
@@ -31,7 +30,7 @@ pub use signature::Signature;
 use super::fact::FactKey;
 use super::{Check, CheckName, Verdict, VerdictDocument, Violation};
 use history::Nanos;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -58,9 +57,10 @@ pub enum Gravity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DistinctFailure {
     pub signature: Signature,
-    /// The other ids under which earlier releases listed this occurrence. They may cover more or less than its own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub former_ids: Vec<String>,
+    /// The id with which the failure was loaded, if another run may get another id for it. No run can then show that
+    /// the failure has stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_id: Option<String>,
     /// What went wrong, in words that fit every run with this signature.
     pub title: String,
     pub gravity: Gravity,
@@ -91,8 +91,8 @@ pub struct DistinctFailure {
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.
     #[serde(default)]
     pub faults_before: BTreeSet<String>,
-    /// The classes of the faults that can be the cause. Without a window, these are `faults_before`. `None` in the
-    /// records of earlier releases.
+    /// The classes of the faults that can be the cause. Without a window, these are `faults_before`. `None` if
+    /// the run has not recorded them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faults_in_window: Option<BTreeSet<String>>,
     /// The later occurrences. A finished verdict keeps one for each other set of classes than `faults_in_window`.
@@ -141,11 +141,11 @@ impl Recurrence {
 }
 
 impl DistinctFailure {
-    /// Creates a failure without a time or a proof. [`failures`] fills in the check and an empty headline.
+    /// Creates a failure without a time or a proof. The list of a verdict fills in the check and an empty headline.
     pub fn new(signature: Signature, gravity: Gravity, title: impl Into<String>) -> Self {
         Self {
             signature,
-            former_ids: Vec::new(),
+            stored_id: None,
             title: title.into(),
             gravity,
             check: String::new(),
@@ -168,17 +168,7 @@ impl DistinctFailure {
     }
 
     pub fn id(&self) -> String {
-        self.signature.id()
-    }
-
-    /// Returns whether `id` is the id of this failure, or was in an earlier release.
-    pub fn has_id(&self, id: &str) -> bool {
-        self.id() == id || self.former_ids.iter().any(|former| former == id)
-    }
-
-    /// Returns whether one of both failures has or had the id of the other.
-    pub fn shares_id(&self, other: &Self) -> bool {
-        self.has_id(&other.id()) || other.has_id(&self.id())
+        self.stored_id.clone().unwrap_or_else(|| self.signature.id())
     }
 
     /// Returns the check that found this failure.
@@ -201,11 +191,6 @@ impl DistinctFailure {
         self.recurrences.extend(other.recurrences);
 
         self.time = self.time.into_iter().chain(other.time).min();
-        for id in other.former_ids {
-            if !self.has_id(&id) {
-                self.former_ids.push(id);
-            }
-        }
         for output in other.outputs {
             output.add_to(&mut self.outputs);
         }
@@ -234,8 +219,8 @@ impl DistinctFailure {
 }
 
 impl Check {
-    /// Records all occurrences of failures, and joins those with one signature. The released struct cannot get a field,
-    /// so they are a fact. An empty list says that the check failed only as a consequence of another.
+    /// Records all occurrences of failures, and joins those with one signature. An empty list
+    /// says that the check failed only as a consequence of another.
     pub fn set_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
         let mut recorded: Vec<DistinctFailure> = Vec::new();
         for failure in occurrences {
@@ -274,6 +259,11 @@ impl Check {
 }
 
 impl VerdictDocument {
+    /// Lists the failures of the checks again. Call this after changing a check.
+    pub fn list_failures(&mut self) {
+        self.failures = failures_of(&self.checks);
+    }
+
     /// Returns the check of the gravest failure, whose proof is shown.
     pub(crate) fn gravest_check(&self) -> Option<&Check> {
         Some(&self.checks[gravest_position(&self.checks)?])
@@ -286,17 +276,27 @@ impl VerdictDocument {
     }
 }
 
+/// Writes each failure with its id, which is not read back.
+pub(super) fn with_ids<S: Serializer>(
+    failures: &[DistinctFailure],
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct WithId<'a> {
+        id: String,
+        #[serde(flatten)]
+        failure: &'a DistinctFailure,
+    }
+    to.collect_seq(failures.iter().map(|failure| WithId { id: failure.id(), failure }))
+}
+
 /// Returns the position of the check that found the gravest failure.
 pub(crate) fn gravest_position(checks: &[Check]) -> Option<usize> {
     let gravest = failures_of(checks).into_iter().next()?;
     checks.iter().position(|check| check.name == gravest.check)
 }
 
-/// Returns the distinct failures of a run, the gravest first. An invalid run has at least one.
-pub fn failures(document: &VerdictDocument) -> Vec<DistinctFailure> {
-    failures_of(&document.checks)
-}
-
+/// Returns the distinct failures of these checks, the gravest first.
 pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
     let is_invalid = |check: &Check| check.verdict == Verdict::Invalid;
     let has_crash = checks.iter().any(|check| check.is(CheckName::Crashes) && is_invalid(check));

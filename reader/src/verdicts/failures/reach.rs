@@ -1,6 +1,6 @@
 //! Which failures of two runs are the same, and what a run has tested. `trials` decides from both what a run says.
 
-use super::{DistinctFailure, FailureKind, Gravity, UNTESTED_KINDS, failures};
+use super::{DistinctFailure, FailureKind, Gravity, UNTESTED_KINDS};
 use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
 use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,7 @@ impl DistinctFailure {
 
     /// Returns this failure as another run has it, or else its neighbour in that run.
     pub fn among<'a>(&self, found: &'a [Self]) -> Option<&'a Self> {
-        let is_same =
-            |seen: &&Self| self.signature.may_equal(&seen.signature) || self.shares_id(seen);
+        let is_same = |seen: &&Self| self.signature.may_equal(&seen.signature);
         let of_kind = |kind: &FailureKind| found.iter().find(|seen| seen.signature.kind == *kind);
         found.iter().find(is_same).or_else(|| self.neighbours().iter().find_map(of_kind))
     }
@@ -40,7 +39,7 @@ impl DistinctFailure {
     /// Returns whether two crashes have the same error. A function in the backtrace may only have been renamed.
     pub(crate) fn has_error_of(&self, other: &Self) -> bool {
         let [error, other_error] =
-            [self, other].map(|crash| crash.signature.crash().map(|parts| parts.error));
+            [self, other].map(|crash| crash.signature.crash().map(|parts| &parts.error));
         error == other_error
     }
 }
@@ -58,7 +57,7 @@ pub struct Reach {
     /// The kinds of failure that these checks have not sought throughout the run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) untested_kinds: BTreeSet<FailureKind>,
-    /// Whether the other nodes served without the leader. Runs of 0.8.0 and earlier did not look.
+    /// Whether the other nodes served without the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_seen_failover: bool,
     /// Whether no write has succeeded since a crash that the system claims to survive.
@@ -109,7 +108,7 @@ impl Reach {
             untested_kinds,
             has_seen_failover: holds(fact::FAILOVER_SEEN),
             is_silent_after_crash: holds(fact::SILENT_AFTER_CRASH),
-            failures: failures(document),
+            failures: document.failures.clone(),
         }
     }
 

@@ -36,9 +36,7 @@ impl DistinctFailure {
     /// hashes the code, so a code never changes.
     pub fn of_check(check: &Check, code: &str, title: &str) -> Self {
         let signature = Signature::new(FailureKind::from(check.name.clone()), code);
-        let mut failure = Self::new(signature, Gravity::WrongAnswer, title);
-        failure.former_ids.push(check.released_failure(check.symptom()).id());
-        failure.proved_first_by(check)
+        Self::new(signature, Gravity::WrongAnswer, title).proved_first_by(check)
     }
 
     /// Returns why a run is undecided, if this check has decided its verdict.
@@ -50,7 +48,7 @@ impl DistinctFailure {
     }
 
     /// Makes this the failure that the first violation of `check` proves, or that its message describes.
-    fn proved_first_by(self, check: &Check) -> Self {
+    pub(in crate::verdicts) fn proved_first_by(self, check: &Check) -> Self {
         match check.violations.is_empty() {
             true => Self { headline: check.message.clone(), ..self },
             false => Self { violation: Some(0), ..self },
@@ -113,16 +111,19 @@ fn only_title(check: &Check) -> String {
 /// Returns the failures of an invalid check that has recorded none: one for each reason, or else one for the check.
 pub(super) fn implied_failures(check: &Check) -> Vec<DistinctFailure> {
     let is_recovery = check.is(CheckName::Recovery);
-    if check.code().is_none() && !is_recovery && !check.predates_failures() {
+    if check.code().is_none() && !is_recovery {
         return vec![DistinctFailure::of_check(check, "", &only_title(check))];
     }
     let of_code = |code: &str| match Reason::from_code(code) {
         Some(reason) => DistinctFailure::of_reason(reason),
         None if is_recovery => DistinctFailure::of_reason(Reason::NotServed),
-        None => check.released_failure(code),
+        None => {
+            let signature = Signature::new(FailureKind::from(check.name.clone()), code);
+            DistinctFailure::new(signature, Gravity::WrongAnswer, code)
+        }
     };
-    let first = of_code(check.code().unwrap_or(check.symptom()));
-    let later = check.get(fact::OTHER_FAILURES).or(check.get(fact::UNEXPLAINED));
+    let first = of_code(check.code().unwrap_or_default());
+    let later = check.get(fact::OTHER_FAILURES);
     let mut failures = vec![first.proved_first_by(check)];
     failures.extend(later.iter().flatten().map(|code| of_code(code)));
     failures

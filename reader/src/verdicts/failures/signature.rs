@@ -7,15 +7,14 @@ use std::cmp::Ordering;
 
 /// What tells a failure from others. It holds only what was seen, and never a fault, a node, a key or a time.
 ///
-/// Plans list the ids of signatures. So a signature holds only codes and the words of the server or the user, and if it
-/// has to change, the failure keeps the old id in [`super::DistinctFailure::former_ids`].
+/// Plans list the ids of signatures. So a signature holds only codes and the words of the server or the user.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Signature {
     pub kind: FailureKind,
     /// What tells failures of one kind apart, such as the name of an assertion. Empty if the kind says all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
-    /// The parts of which the detail of a crash is made. The files of 0.8.0 and earlier lack them.
+    /// The parts of which the detail of a crash is made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     crash: Option<Box<CrashParts>>,
 }
@@ -50,7 +49,6 @@ pub(crate) struct LastWordsDigest {
 impl CrashParts {
     /// Returns the text that the id hashes, which therefore never changes.
     pub(crate) fn detail(&self) -> String {
-        // The dot also follows an error without a place. So no crash has the id that 0.7.0 gave to another.
         let start = format!("{} · {}", self.error, self.place).trim_end().to_owned();
         match &self.last_words {
             None => start,
@@ -104,34 +102,21 @@ impl Signature {
     }
 
     /// Returns the parts of a crash, or `None` for any other kind.
-    pub(super) fn crash(&self) -> Option<CrashParts> {
-        match (&self.kind, &self.crash) {
-            (FailureKind::Crash, Some(parts)) => Some(CrashParts::clone(parts)),
-            (FailureKind::Crash, None) => Some(CrashParts::of_released_detail(&self.detail)),
-            _ => None,
-        }
+    pub(in crate::verdicts) fn crash(&self) -> Option<&CrashParts> {
+        self.crash.as_deref()
     }
 
     /// Returns whether two signatures may be those of one failure. Two crashes may be one if they differ only in their
     /// source lines, in the ordinary lines before them, or because one was logged without a stack trace.
     pub fn may_equal(&self, other: &Self) -> bool {
         match (self.crash(), other.crash()) {
-            (Some(own), Some(others)) => self == other || own.may_equal(&others),
+            (Some(own), Some(others)) => self == other || own.may_equal(others),
             _ => self == other,
         }
     }
-
-    /// Like [`Self::may_equal`], for two failures of one build. No edit can have moved their source lines.
-    pub fn may_equal_in_one_build(&self, other: &Self) -> bool {
-        let have_same_lines = match [self, other].map(|signature| signature.crash()?.last_words) {
-            [Some(own), Some(others)] => own.source_lines == others.source_lines,
-            _ => true,
-        };
-        self.may_equal(other) && have_same_lines
-    }
 }
 
-/// Signatures are compared by what their ids hash, so a crash of an old file equals the same crash with its parts.
+/// Signatures are compared by what their ids hash.
 impl Ord for Signature {
     fn cmp(&self, other: &Self) -> Ordering {
         (&self.kind, &self.detail).cmp(&(&other.kind, &other.detail))

@@ -45,31 +45,15 @@ fn a_crash_is_its_error_and_its_own_functions() {
 }
 
 #[test]
-fn a_crash_without_a_function_keeps_its_id_of_0_8_as_a_former_id() {
-    for (log, released) in [
-        (
-            "db: src/log.c:%: cut: Assertion `a > b' failed.",
-            "db: log.c: cut: Assertion `a > b' failed. ·",
-        ),
-        ("%:M % Jan % %:%:% # bad byte '%' of n%", "# bad byte … of … ·"),
-        (
-            "12:00:0% ERROR db: panicked at src/a.rs:1:2:\nno vote %",
-            "ERROR db: panicked at a.rs: ·",
-        ),
-        ("", ""),
+fn a_crash_without_a_function_has_one_id_with_any_numbers() {
+    for log in [
+        "db: src/log.c:%: cut: Assertion `a > b' failed.",
+        "%:M % Jan % %:%:% # bad byte '%' of n%",
+        "12:00:0% ERROR db: panicked at src/a.rs:1:2:\nno vote %",
     ] {
         let [one, other] = ["7", "3"].map(|number| crash(&log.replace('%', number)));
         assert_eq!(one.id(), other.id(), "{log}");
-        assert!(
-            one.former_ids.contains(&Signature::new(FailureKind::Crash, released).id()),
-            "{log}"
-        );
     }
-
-    assert!(
-        crash("").has_id(&Signature::new(FailureKind::Crash, "no output").id()),
-        "the id of 0.7.0"
-    );
 }
 
 #[test]
@@ -91,15 +75,6 @@ fn a_dot_in_an_error_does_not_begin_the_place() {
 }
 
 #[test]
-fn a_crash_that_was_recorded_without_its_parts_has_the_same_parts() {
-    for log in ["panic: entry 7", "", "thread 'a' panicked at a.rs:1:2:\nboom\n  1: db::cut"] {
-        let signature = crash(log).signature;
-        let released = Signature::new(FailureKind::Crash, &signature.detail);
-        assert_eq!((&released, released.crash()), (&signature, signature.crash()), "{log}");
-    }
-}
-
-#[test]
 fn only_a_code_of_another_version_stays_a_string() {
     for (code, kind) in [
         ("raft-double-vote", FailureKind::Raft(RaftRule::DoubleVote)),
@@ -114,7 +89,6 @@ fn only_a_code_of_another_version_stays_a_string() {
 #[test]
 fn ids_never_change() {
     assert_eq!(crash("panic: entry 7").id(), "crash-5c06ba");
-    assert_eq!(crash("panic: entry 7").former_ids, ["crash-64fefd", "crash-4b28bd"]);
     assert_eq!(DistinctFailure::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
 }
 
@@ -128,22 +102,6 @@ fn rewording_a_message_changes_no_id() {
             [invalid[0].id(), DistinctFailure::of_undecided(&undecided).id()]
         });
         assert_eq!(before, after);
-    }
-}
-
-#[test]
-fn a_failure_keeps_the_id_that_hashed_its_sentence() {
-    let of = |name, message| failures_of(&[Check::of(name, Verdict::Invalid, message)]).remove(0);
-    for (failure, kind, sentence) in [
-        (of(CheckName::Protocol, "n1: it is empty"), "protocol", "a node broke its protocol"),
-        (of(CheckName::Replicas, "term 3 has two leaders"), "replicas", "term … has two leaders"),
-    ] {
-        let stored = serde_json::json!({"kind": kind, "detail": sentence});
-        let signature = Signature::deserialize(stored).unwrap();
-        let stored = DistinctFailure::new(signature, failure.gravity, sentence);
-        assert_eq!((&*failure.signature.detail, &failure.former_ids), ("", &vec![stored.id()]));
-        assert!(failure.among(std::slice::from_ref(&stored)).is_some());
-        assert!(stored.among(&[failure]).is_some());
     }
 }
 
@@ -164,7 +122,7 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let checks = vec![failed(CheckName::Recovery), excused, crashes, states, answers];
     let document = VerdictDocument::of("run", checks);
 
-    let listed = failures(&document);
+    let listed = &document.failures;
     let text = |DistinctFailure { check, signature, time, outputs, .. }: &DistinctFailure| {
         let words = outputs.first().map_or("", |output| &output.pattern);
         format!("{check} {} {words} {:?}", signature.kind, time.map(|time| time.0))

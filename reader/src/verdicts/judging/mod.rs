@@ -37,8 +37,8 @@ use super::checks::power::note_unseen_answers;
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
-use super::failures::{DistinctFailure, FAILURES, failures};
-use super::{annotations, checks};
+use super::failures::DistinctFailure;
+use super::{annotations, checks, migrate};
 use crate::verdicts::{
     self, Check, CheckName, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation,
 };
@@ -369,6 +369,7 @@ fn judge_since(
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
     annotations::add(&mut document, &evidence);
+    document.list_failures();
     Ok((document, orders))
 }
 
@@ -534,22 +535,25 @@ pub fn is_finished(folder: &RunFolder) -> bool {
 #[must_use]
 pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
     let bytes = std::fs::read(folder.verdict()).ok()?;
-    serde_json::from_slice(&bytes).ok().map(VerdictDocument::upgraded)
+    serde_json::from_slice(&bytes).ok().map(migrate::verdict)
 }
 
-/// Returns the failures of a finished run. The verdict of an earlier release tells them apart only roughly, so such a run
-/// is judged again.
-pub fn read_failures(folder: &RunFolder) -> Vec<DistinctFailure> {
-    let Some(stored) = read_verdict(folder) else { return Vec::new() };
-    let is_current = stored.checks.iter().any(|check| check.has(FAILURES));
-    if !is_current
-        && stored.verdict != Verdict::Valid
+/// Like [`read_verdict`], but judges the run again if its stored failures cannot be compared with those of other runs.
+pub fn read_comparable_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
+    let stored = read_verdict(folder)?;
+    if stored.verdict != Verdict::Valid
+        && !migrate::has_comparable_failures(&stored)
         && let Ok(judged) = judge_folder(folder, &CheckOptions::default())
         && judged.document.verdict == stored.verdict
     {
-        return failures(&judged.document);
+        return Some(judged.document);
     }
-    failures(&stored)
+    Some(stored)
+}
+
+/// Returns the failures of a finished run.
+pub fn read_failures(folder: &RunFolder) -> Vec<DistinctFailure> {
+    read_comparable_verdict(folder).map(|document| document.failures).unwrap_or_default()
 }
 
 /// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system

@@ -52,6 +52,11 @@ impl SoughtFailure {
         if self.is_among(&run.failures) {
             return TrialOutcome::Failed;
         }
+        // The run may have this failure under another id.
+        if self.failure.stored_id.is_some() {
+            return TrialOutcome::Untested;
+        }
+
         let is_hidden = run.failures.iter().any(|other| self.may_be_hidden_by(other));
         let kind = &self.failure.signature.kind;
         let lacks_failover =
@@ -83,7 +88,7 @@ impl SoughtFailure {
         let is_beside = |seen: &DistinctFailure| {
             seen.among(slice::from_ref(other)).or(other.among(slice::from_ref(seen))).is_some()
         };
-        !self.beside.iter().any(is_beside) && !self.known_ids.iter().any(|id| other.has_id(id))
+        !self.beside.iter().any(is_beside) && !self.known_ids.contains(&other.id())
     }
 
     /// Returns when the example had the failure, if a run that ends some time afterwards can pass.

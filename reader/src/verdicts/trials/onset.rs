@@ -2,7 +2,7 @@
 //! bug then kills its cluster.
 
 use crate::verdicts::Verdict;
-use crate::verdicts::failures::{DistinctFailure, Gravity, failures};
+use crate::verdicts::failures::{DistinctFailure, Gravity};
 use crate::verdicts::judging::{self, CheckInput};
 use faults::{PowerLoss, Receipt};
 use history::{Nanos, Outcome};
@@ -45,7 +45,7 @@ impl Onset {
         match self {
             // The states come in another order each time, so a replay must pass half as many again.
             Self::CrashState(states) => passed_states(&recorded, None) > states + states / 2,
-            Self::Live(onset) => onset.is_outlasted(&recorded, &failures(&replay)),
+            Self::Live(onset) => onset.is_outlasted(&recorded, &replay.failures),
         }
     }
 }

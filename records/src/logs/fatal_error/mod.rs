@@ -8,7 +8,7 @@ use super::crash::Cause;
 use super::frames::{self, Frame, Origin};
 use super::logged_error::{self, error_message, has_survived, is_notice};
 use super::prefix::is_prefix;
-use super::raisers::{self, FUNCTIONS};
+use super::raisers;
 use super::report::{self, Report};
 use super::sanitizer::is_sanitizer_report;
 use super::unread;
@@ -26,7 +26,7 @@ const WRAPPER_LIMIT: usize = 100;
 /// survived it.
 pub(crate) const LINES_AFTER_UNCAUGHT: usize = 20;
 
-/// What marks a frame as that of a standard library. Released ids depend on this list; `frames` has further marks.
+/// What marks a frame as that of a standard library. Ids depend on this list; `frames` has further marks.
 const LIBRARY_MARKS: [&str; 9] = [
     "/rustc/",
     "/rustlib/",
@@ -96,7 +96,7 @@ impl Source {
 #[must_use]
 pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let lines = &Vec::from_iter(lines.iter().map(|line| line.as_ref().trim_end()));
-    let (source, mut report) = choose(lines, is_rust_panic)?;
+    let (source, mut report) = choose(lines)?;
     let all_frames = report.frames.clone();
     raisers::remove_logger(&mut report.frames);
     let error = FatalError::new(lines, source, &report, &raisers::place(&report.frames));
@@ -139,15 +139,8 @@ fn logged_caller(line: &str) -> Option<String> {
     Some(limited(record.get("caller")?.as_str()?))
 }
 
-/// Like [`find`] in 0.8.0, which knew neither hooks nor helpers.
-pub(crate) fn find_as_released(lines: &[&str]) -> Option<FatalError> {
-    let (source, report) = choose(lines, is_panic_of_thread)?;
-    let own = Vec::from_iter(frames::own(&report.frames).into_iter().take(FUNCTIONS));
-    Some(FatalError::new(lines, source, &report, &own))
-}
-
-fn choose<'a>(lines: &[&'a str], is_panic: fn(&str) -> bool) -> Option<(Source, Report<'a>)> {
-    let Some(first) = lines.iter().position(|line| is_panic(line)) else {
+fn choose<'a>(lines: &[&'a str]) -> Option<(Source, Report<'a>)> {
+    let Some(first) = lines.iter().position(|line| is_rust_panic(line)) else {
         return last_error(lines);
     };
     let (message, first, last) = rust(lines, first);
@@ -308,7 +301,7 @@ fn is_panic_of_hook(line: &str) -> bool {
     has_place && (is_prefix(start) || follows_target || error_message(line).is_some())
 }
 
-/// Returns whether a line starts a panic message of Rust's default hook. Released ids depend on this rule.
+/// Returns whether a line starts a panic message of Rust's default hook. Ids depend on this rule.
 pub(crate) fn is_panic_of_thread(line: &str) -> bool {
     line.split_once("thread '")
         .is_some_and(|(start, rest)| is_prefix(start) && rest.contains("panicked at"))

@@ -7,11 +7,12 @@ use super::logs::{ProcessOutput, crash_lines, exit_lines, has_lasting_error, has
 use super::node_process::NodeProcess;
 use history::{Nanos, NodeId};
 use records::ExitCause;
+use records::fatal_error;
 use records::logs::exit_kind::ExitKind;
+use records::logs::has_possible_error;
 use records::logs::is_failed_leak_check;
 use records::recovery::time_between;
 use records::values::exit_status::RUST_PANIC;
-use records::{fatal_error, released};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -194,8 +195,7 @@ impl ProcessLog {
         let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
         let output = ProcessOutput { log, start: *start, token: &self.token };
         let lines = crash_lines(output);
-        let has_error =
-            fatal_error::find(&lines).is_some() || released::crash::message(&lines).is_some();
+        let has_error = fatal_error::find(&lines).is_some() || has_possible_error(&lines);
         let has_survived =
             state.ready_at.is_some_and(|ready| ready.0 + SURVIVAL_NANOS <= (self.clock)().0);
         if has_survived

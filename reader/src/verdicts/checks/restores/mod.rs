@@ -180,7 +180,7 @@ impl RestoreSummary {
 
         let mut check = Check::of(CheckName::Restores, verdict, message)
             .at_nodes(&[])
-            .with_symptom(self.objections.first().map(|(at, first)| headline(*at, first)))
+            .with_symptoms(self.objections.first().map(|(at, first)| headline(*at, first)))
             .fact("compared", self.compared)
             .fact("at_revision", self.at_revision)
             .fact("wrong", self.objections.len())

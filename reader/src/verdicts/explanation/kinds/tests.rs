@@ -1,6 +1,5 @@
 //! Judges the histories of a simulated store with known bugs, and compares the kinds of their failures.
 
-use crate::verdicts::failures::failures;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use history::Nanos;
 use records::{Observation, Observed};
@@ -126,7 +125,7 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
         input.observations.push(Observation { time: Nanos(steps.end * STEP_NANOS - 1), what });
     }
 
-    let found = failures(&judge(&input, &options).unwrap().0);
+    let found = judge(&input, &options).unwrap().0.failures;
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
     let kinds = BTreeSet::from_iter(found.into_iter().map(|failure| {
         let causes = failure.may_belong_to.iter().map(|kind| format!("|{kind}"));

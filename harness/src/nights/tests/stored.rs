@@ -1,0 +1,116 @@
+//! Loads journals of version 1, and follows their failures into later nights.
+
+use super::*;
+use serde_json::Value;
+
+/// The id under which a night without signatures showed [`run_with_symptom`].
+const SYMPTOM_ID: &str = "14ac2d-kill";
+/// The id of [`run_with_crash`].
+const CRASH_ID: &str = "crash-c409b2";
+
+/// Returns a failed run as 0.6.0 recorded it.
+fn run_with_symptom() -> Value {
+    json!({
+        "repetition": 0, "combination": 0, "seed": "1", "folder": "run", "system": "reference",
+        "verdict": "invalid", "headline": "Lost", "suspects": ["kill"],
+        "symptoms": [{"check": "crashes", "promise": "A node keeps running.", "kind": "lost"}],
+        "seconds": 1.0, "recovery_seconds": null, "operations": 9, "leader_changes": 0,
+        "effective_faults": 1, "effective_classes": ["kill"], "is_bug_triggered": false,
+    })
+}
+
+/// Returns a run with a crash as 0.8.0 recorded it.
+fn run_with_crash(detail: &str) -> Value {
+    let failures = json!([{
+        "signature": {"kind": "crash", "detail": detail}, "title": "a node crashed", "gravity": "crash",
+        "check": "crashes", "verdict": "invalid", "headline": "n1 ended", "proof": [],
+    }]);
+    let mut run = run_with_symptom();
+    run["reach"] = json!({"is_covered": true, "checks": ["crashes"], "failures": failures});
+    run["failures"] = failures;
+    run
+}
+
+/// Writes a journal of version 1 with 12 such runs.
+fn store(folder: &Path, shard: Shard, known: Value, run: &Value) {
+    let mut header = json!(header(1, shard));
+    header["night"] = json!(1);
+    header["plan"]["known"] = known;
+    let runs = format!("{}\n", json!({"run": run})).repeat(12);
+    std::fs::create_dir_all(folder).unwrap();
+    std::fs::write(folder.join("journal.jsonl"), format!("{header}\n{runs}\"end\"\n")).unwrap();
+}
+
+fn loaded(run: &Value) -> NightJournal {
+    let folder = tempfile::tempdir().unwrap();
+    store(folder.path(), Shard::SINGLE, json!({}), run);
+    let journal = NightJournal::read(folder.path()).unwrap();
+    assert_eq!((journal.runs.len(), &journal.gaps), (12, &[].into()));
+    journal
+}
+
+fn crashed(output: &str) -> RunRecord {
+    let log = Vec::from_iter(output.lines().map(str::to_owned));
+    let mut check = Check::new("crashes", Verdict::Invalid, "");
+    check.set_failures([DistinctFailure::of_output(&log)]);
+    checked(vec![check])
+}
+
+/// Returns the verdict, and the status and the id of each row.
+fn judged(known: &str, mut runs: Vec<RunRecord>, earlier: NightJournal) -> String {
+    runs.resize(12, checked(vec![Check::new("crashes", Verdict::Valid, "")]));
+    let mut night = night(2, runs);
+    night.header.plan = plan_with(known, "bug 7");
+
+    let earlier = [earlier];
+    let summary = NightSummary::new(&night, &earlier);
+    let rows = summary.rows().map(|row| format!(", {} {}", row.badge().0, row.id));
+    format!("{}{}", summary.verdict, rows.collect::<String>())
+}
+
+#[test]
+fn a_stored_id_accepts_no_other_id_and_is_never_gone() {
+    let crash = crashed("no entry\nShutting down");
+    let id = crash.failures[0].failure.id();
+    for (run, stored_id) in
+        [(run_with_symptom(), SYMPTOM_ID), (run_with_crash("Shutting down ·"), CRASH_ID)]
+    {
+        let with = |known, runs| judged(known, runs, loaded(&run));
+        let absent = format!("ABSENT {stored_id}");
+        assert_eq!(with(stored_id, vec![crash.clone()]), format!("invalid, NEW {id}, {absent}"));
+        assert_eq!(with(&id, vec![crash.clone()]), format!("valid, KNOWN {id}, {absent}"));
+        assert_eq!(with(stored_id, Vec::new()), format!("valid, {absent}"));
+    }
+}
+
+#[test]
+fn a_failure_that_has_kept_its_id_keeps_its_past() {
+    let crash = crashed("panic: EOF\ngoroutine 1 [running]:\ndb.run()\n\t/db.go:4 +0x1");
+    let failure = crash.failures[0].failure.clone();
+    let earlier = loaded(&run_with_crash(&failure.signature.detail));
+    assert_eq!(judged("none", vec![crash], earlier), format!("invalid, OLD {}", failure.id()));
+}
+
+#[test]
+fn a_journal_of_version_1_is_resumed_and_merged() {
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
+    let known = json!({SYMPTOM_ID: "bug 7", r#"["crash-1","cut","kill"]"#: "bug 8"});
+    for number in [1, 2] {
+        let folder = shards.path().join(number.to_string());
+        store(&folder, Shard { number, count: 2 }, known.clone(), &run_with_symptom());
+    }
+
+    let mut writer = JournalWriter::resume(&shards.path().join("1")).unwrap();
+    writer.append(JournalLine::Run(Box::new(failed("stuck")))).unwrap();
+    let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+
+    let merged = NightJournal::read(&merged.folder).unwrap();
+    assert_eq!(rows(&NightSummary::new(&merged, &[])), ["stuck, 1, new", "lost, 24, known"]);
+    let header = json!(merged.header);
+    let entries = json!([
+        {"id": SYMPTOM_ID, "reason": "bug 7"},
+        {"id": "crash-1", "log": "cut", "fault": "kill", "reason": "bug 8"},
+    ]);
+    assert_eq!((&header["night"], &header["plan"]["known"]), (&json!(2), &entries));
+}

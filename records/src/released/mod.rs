@@ -1,5 +1,0 @@
-//! Reads a log as 0.7.0 did.
-
-pub mod crash;
-
-pub use crate::migrate::lowered_rate;
