@@ -73,10 +73,11 @@ mod jsonl;
 mod name;
 mod operation;
 mod pairing;
+mod random;
 pub mod sets;
 mod shell;
 
-pub use encoding::{is_plain, to_plain, to_plain_until};
+pub use encoding::{decode, decode_lossy, is_utf16};
 pub use error::HistoryError;
 pub use event::{Event, Kind, Nanos, NodeId, ParseNodeIdError, Process};
 pub use exact::normalize_numbers;
@@ -93,4 +94,5 @@ pub use jsonl::{
 pub use name::{Name, key_text};
 pub use operation::{Operation, Outcome, Unusual};
 pub use pairing::{BorrowedEvent, Order};
+pub use random::Random;
 pub use shell::shell_word;

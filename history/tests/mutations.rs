@@ -79,7 +79,14 @@ const AWDIT: &str = "w 1 5\nr 2 0\n---\nr 1 5\n===\nw 2 7\nr 1 5\n";
 
 const ISOVISTA: &str = "w(1,5,0,0)\nr(2,0,0,0)\nr(1,5,0,1)\nw(2,7,1,2)\n";
 
-const SAMPLES: [(Format, &str); 13] = [
+const CSV: &str = "client,op,key,value,result,start,end\n0,write,a,3,,10,20\n\
+    1,cas,a,\"[3,4]\",true,15,30\n0,read,é,,,40,50\n";
+
+const RECORDS: &str = r#"{"client":0,"op":"write","key":"a","value":3,"start":10,"end":20}
+{"client":1,"op":"read","key":"a","result":3,"start":15,"end":30}
+"#;
+
+const SAMPLES: [(Format, &str); 15] = [
     (Format::Jsonl, JSONL),
     (Format::Edn, EDN_LINES),
     (Format::Edn, EDN_VECTOR),
@@ -93,6 +100,8 @@ const SAMPLES: [(Format, &str); 13] = [
     (Format::Elle, ELLE_TIMES),
     (Format::Awdit, AWDIT),
     (Format::IsoVista, ISOVISTA),
+    (Format::Csv, CSV),
+    (Format::Records, RECORDS),
 ];
 
 /// The dictionary of byte strings to insert into samples. Most are syntax tokens.
@@ -231,10 +240,7 @@ fn names_a_line(error: &HistoryError, bytes: &[u8]) -> bool {
     if matches!(error, HistoryError::Empty) {
         return [&b""[..], b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"].contains(&bytes);
     }
-    // Lines may also end in a carriage return alone.
-    let has_newlines = bytes.trim_ascii_end().contains(&b'\n');
-    let ends_line = |byte: &&u8| **byte == b'\n' || (**byte == b'\r' && !has_newlines);
-    let lines = 1 + bytes.iter().filter(ends_line).count();
+    let lines = 1 + bytes.iter().filter(|byte| **byte == b'\n').count();
     let said = error.to_string();
     let digits = said.strip_prefix("line ").and_then(|rest| rest.split([',', ':']).next());
     digits.and_then(|digits| digits.parse().ok()).is_some_and(|line| (1..=lines).contains(&line))

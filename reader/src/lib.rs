@@ -10,5 +10,4 @@
 
 pub mod commands;
 pub mod output;
-pub mod released;
 pub mod verdicts;

@@ -32,7 +32,6 @@ pub mod logs;
 pub mod migrate;
 pub mod plan;
 pub mod recovery;
-pub mod released;
 pub mod values;
 pub mod writers;
 

@@ -23,7 +23,7 @@ pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
         say(summary.clone())?;
     }
     // A machine without `docker` has nothing else to clean.
-    if !removed_caches.is_empty() && exact::on_path("docker").is_none() {
+    if !removed_caches.is_empty() && which::which("docker").is_err() {
         return Ok(Exit::Valid);
     }
 

@@ -1,7 +1,6 @@
 //! Starts QEMU, watches it, and ends it. The emulator dies with this process, however that ends.
 
 use super::channel::{self, Channel, GuestOutcome, Word, memory_file};
-use super::image::needs::on_path;
 use super::record::{Digests, digest};
 use super::screen::Screen;
 use crate::engine::Signals;
@@ -60,7 +59,8 @@ impl Emulator {
             Failure::usage(format!("`--exact` needs QEMU, and `{PROGRAM}` {why}"))
                 .hint("on Debian and Ubuntu: `apt-get install qemu-system-x86`")
         };
-        let program = on_path(PROGRAM).ok_or_else(|| missing("is not on the PATH".to_owned()))?;
+        let program =
+            which::which(PROGRAM).map_err(|_| missing("is not on the PATH".to_owned()))?;
         let said = call::capture(Command::new(&program).arg("--version"), CALL_LIMIT);
         let said = said.map_err(|error| missing(format!("does not start: {error}")))?.stdout;
         let number = said.split_whitespace().skip_while(|word| *word != "version").nth(1);

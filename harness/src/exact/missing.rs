@@ -1,6 +1,6 @@
 //! Finds the files that a failed run has missed in the machine, by the errors in its logs.
 
-use super::image::needs::{on_path, words};
+use super::image::needs::words;
 use super::record::Record;
 use reader::verdicts::{Verdict, VerdictDocument, can_fail_from_missing_file};
 use records::RunFolder;
@@ -84,7 +84,8 @@ fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
     let is_command = [": not found", ": command not found"]
         .iter()
         .any(|end| line.ends_with(&format!(" {word}{end}")));
-    let path = if is_command { on_path(word)? } else { record.setup.directory.join(word) };
+    let path =
+        if is_command { which::which(word).ok()? } else { record.setup.directory.join(word) };
     let real = path.canonicalize().ok()?;
     let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|top| real.starts_with(top));
     let is_in_image = record.files.contains_key(&*real.to_string_lossy());

@@ -27,7 +27,6 @@ pub(crate) use args::{Args, check_system};
 pub(crate) use emulator::time_limit;
 pub(crate) use image::cache::clear as clear_cache;
 pub(crate) use image::copy::CodeCopy;
-pub(crate) use image::needs::on_path;
 pub(crate) use image::tested::TestedFiles;
 pub(crate) use record::Options;
 pub(crate) use screen::Screen;

@@ -59,7 +59,6 @@ fn arguments() {
         ("simulate", "`--seed` is missing", "usage: harness simulate --seed <SEED>"),
         ("check x --memory 2GB", "`2GB` is not a size", ""),
         ("check x --initial nul", "`nul` is not JSON", ""),
-        ("check x --format csv", "CSV is detected without `--format`", ""),
     ] {
         refused(&place.harness(words), 254, says, hint);
     }

@@ -106,7 +106,7 @@ fn a_form_that_it_is_not_is_refused_where_that_shows() {
             }
         }
     }
-    refused(&place.harness("check history --format csv"), "`csv` is not a format");
+    refused(&place.harness("check history --format xml"), "`xml` is not a format");
 }
 
 #[test]
@@ -153,19 +153,6 @@ fn what_windows_programs_save_is_read() {
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         place.file("wide", wide);
         assert_eq!(place.harness("check wide").code, 0, "{format}");
-    }
-}
-
-#[test]
-fn what_editors_and_web_pages_save_is_read() {
-    let place = Place::new();
-    for (output, code) in [("7", 0), ("3", 1)] {
-        for (format, text) in forms(output) {
-            for saved in [text.replace('\n', "\r"), format!("# Run 5\n\n```\n{text}```\n")] {
-                place.file("saved", &saved);
-                assert_eq!(place.harness("check saved").code, code, "{format}: {saved}");
-            }
-        }
     }
 }
 

@@ -21,7 +21,7 @@ fn each_file_gets_its_lines_and_all_get_a_summary() {
     let expected = "       VALID good.jsonl · register · 3 operations
      REFUSED text
              text does not begin like a history
-             hint: if it is one, say how it is written: `--format jsonl|edn|txt|log|porcupine|elle|awdit|isovista`
+             hint: if it is one, say how it is written: `--format jsonl|edn|txt|log|porcupine|elle|awdit|isovista|csv|records`
      INVALID bad.jsonl · register · 3 operations
              n3 returned 3 for a after 7 had been acknowledged
              linearizable: no order of the operations on key a is legal

@@ -34,7 +34,7 @@ fn the_budget_ends_endless_input() {
     for (flags, start, repeated) in [
         // Empty lines, comments, empty lines in UTF-16, and spaces.
         ("", HEADER, &b"\n"[..]),
-        ("", b"", b"# comment\n"),
+        ("--format edn", b"", b"; comment\n"),
         ("", b"\xff\xfe", b"\n\0"),
         ("--format edn", b"", b" "),
         // Compressed members that hold only empty lines, or nothing.
@@ -49,7 +49,7 @@ fn the_budget_ends_endless_input() {
 
 #[test]
 fn the_memory_limit_ends_endless_comments() {
-    let left = check_endless("--memory 64MiB", b"", b"; comment\n");
+    let left = check_endless("--format edn --memory 64MiB", b"", b"; comment\n");
     assert!(left.code == 2 && left.stdout.contains("memory limit of 64 MiB"), "{left:?}");
 }
 

@@ -5,7 +5,7 @@
 
 use super::edn::Reader;
 use super::{intervals, log, raw, sessions, txt};
-use crate::encoding::{start_to_utf8, without_preamble};
+use crate::encoding::{Misfit, decode_lossy};
 use serde_json::{Map, Value};
 use std::fmt;
 use std::str::FromStr;
@@ -17,25 +17,28 @@ pub enum Format {
     Jsonl,
     /// Jepsen's `history.edn`, also as a single vector or list.
     Edn,
-    /// Jepsen's tab-separated `history.txt`. Also CSV with titles, and a start and an end in each row.
+    /// Jepsen's tab-separated `history.txt`.
     Txt,
     /// A log of Jepsen or Maelstrom, in which some lines contain operations.
     Log,
     /// The key-value logs of Porcupine: EDN maps with a `:key`.
     Porcupine,
-    /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line. Also objects that each
-    /// hold a whole operation, with a start and an end.
+    /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line.
     Elle,
     /// AWDIT's text format: one access per line, with separator lines between transactions and
     /// sessions.
     Awdit,
     /// The text format of IsoVista and PolySI: `r(key,value,session,transaction)`.
     IsoVista,
+    /// A table with titles, and an operation with a start and an end in each row.
+    Csv,
+    /// JSON objects that each hold an operation with a start and an end, in an array or one per line.
+    Records,
 }
 
 impl Format {
     /// All formats.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Jsonl,
         Self::Edn,
         Self::Txt,
@@ -44,6 +47,8 @@ impl Format {
         Self::Elle,
         Self::Awdit,
         Self::IsoVista,
+        Self::Csv,
+        Self::Records,
     ];
 
     /// Returns the name of the format, as in `--format edn`.
@@ -58,6 +63,8 @@ impl Format {
             Self::Elle => "elle",
             Self::Awdit => "awdit",
             Self::IsoVista => "isovista",
+            Self::Csv => "csv",
+            Self::Records => "records",
         }
     }
 
@@ -65,49 +72,47 @@ impl Format {
     /// inconclusive.
     #[must_use]
     pub fn detect(start: &[u8]) -> Option<Self> {
-        let start = start_to_utf8(start);
-        let start = without_preamble(&start);
+        let text = decode_lossy(start);
+        if Misfit::find(&text).is_some() {
+            return None;
+        }
+
         // Check only the first line, because a native history may be long.
-        if begins_with_header(start) {
+        if begins_with_header(&text) {
             return Some(Self::Jsonl);
         }
-        let text = valid_text(start);
-        let table = || intervals::is_table(&String::from_utf8_lossy(start)).then_some(Self::Txt);
-        elle(text).or_else(|| edn(text)).or_else(|| lines(text)).or_else(table)
+        let table = || intervals::is_table(&text).then_some(Self::Csv);
+        json(&text).or_else(|| edn(&text)).or_else(|| lines(&text)).or_else(table)
+    }
+
+    /// Returns the format of a file that was given under this name: `txt` also names a table, and `elle` records.
+    pub(super) fn refined(self, bytes: &[u8]) -> Self {
+        match self {
+            Self::Txt if intervals::is_table(&decode_lossy(bytes)) => Self::Csv,
+            Self::Elle if json(&decode_lossy(bytes)) == Some(Self::Records) => Self::Records,
+            _ => self,
+        }
     }
 }
 
-/// Returns the longest prefix that is valid UTF-8. The bytes may end in the middle of a character.
-/// The format's reader refuses any invalid text later on.
-pub(super) fn valid_text(start: &[u8]) -> &str {
-    start.utf8_chunks().next().map_or("", |chunk| chunk.valid())
-}
-
 /// Returns whether the first line is a header of this project's format.
-fn begins_with_header(start: &[u8]) -> bool {
-    let start = start.trim_ascii_start();
-    let line = start.split(|byte| is_line_end(*byte as char)).next().unwrap_or_default();
-    first_object(valid_text(line)).is_some_and(|first| first.contains_key("history"))
+fn begins_with_header(text: &str) -> bool {
+    let line = text.trim_start().lines().next().unwrap_or_default();
+    first_object(line).is_some_and(|first| first.contains_key("history"))
 }
 
-fn elle(text: &str) -> Option<Format> {
-    let first = first_item(text)?;
-    let is_event = !first.contains_key("history") && is_operation(&first);
-    (is_event || intervals::is_record(&first)).then_some(Format::Elle)
-}
-
-/// Returns the first JSON object of a text, which may be within an array.
-pub(super) fn first_item(text: &str) -> Option<Map<String, Value>> {
+/// Distinguishes records from the events of elle-cli by the first object, which may be within an array.
+fn json(text: &str) -> Option<Format> {
     let text = text.trim_start();
-    first_object(text.strip_prefix('[').unwrap_or(text))
+    let first = first_object(text.strip_prefix('[').unwrap_or(text))?;
+    if intervals::is_record(&first) {
+        return Some(Format::Records);
+    }
+    (!first.contains_key("history") && is_operation(&first)).then_some(Format::Elle)
 }
 
 fn first_object(text: &str) -> Option<Map<String, Value>> {
     serde_json::Deserializer::from_str(text).into_iter().next()?.ok()
-}
-
-fn is_line_end(character: char) -> bool {
-    matches!(character, '\n' | '\r')
 }
 
 /// Distinguishes Jepsen's and Porcupine's format by the keys of the first map.
@@ -141,8 +146,8 @@ fn lines(text: &str) -> Option<Format> {
         return None;
     }
     // The last line may be cut off, so only lines with a newline count.
-    let whole = &text[..text.rfind(is_line_end)?];
-    let mut lines = whole.split(is_line_end).filter(|line| !line.trim().is_empty());
+    let whole = &text[..text.rfind('\n')?];
+    let mut lines = whole.lines().filter(|line| !line.trim().is_empty());
     let first = lines.next()?;
     if txt::looks_like(first) {
         return Some(Format::Txt);
@@ -168,7 +173,7 @@ impl fmt::Display for Format {
 
 /// The error for an unknown format name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a format; expected jsonl, edn, txt, log, porcupine, elle, awdit or isovista")]
+#[error("`{0}` is not a format; expected one of {known}", known = Format::ALL.map(Format::name).join(", "))]
 pub struct ParseFormatError(pub String);
 
 impl FromStr for Format {

@@ -43,8 +43,9 @@ mod unrecognised;
 mod unsupported;
 mod workload;
 
-use crate::{Event, Header, History, HistoryError, Order, encoding, read_jsonl, to_plain};
+use crate::{Event, Header, History, HistoryError, Order, encoding, read_jsonl};
 use serde_json::Value;
+use std::borrow::Cow;
 use text::{SyntaxError, Text};
 
 pub use format::{Format, ParseFormatError};
@@ -89,7 +90,7 @@ impl ForeignOptions {
         bytes: &[u8],
         stop: &dyn Fn() -> bool,
     ) -> Result<History, HistoryError> {
-        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop, false)
+        read(bytes, self, stop, false)
     }
 
     /// Like [`Self::read_until`], for a workload in which only the final reads must be up to date. A read that the
@@ -102,7 +103,7 @@ impl ForeignOptions {
         bytes: &[u8],
         stop: &dyn Fn() -> bool,
     ) -> Result<History, HistoryError> {
-        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop, true)
+        read(bytes, self, stop, true)
     }
 }
 
@@ -117,22 +118,21 @@ pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, H
     options.read_until(bytes, &|| false)
 }
 
-/// Reads text that [`to_plain`] has normalised. `is_eventual` says that only final reads must be up to date.
-fn read_plain(
+/// Reads a history. `is_eventual` says that only final reads must be up to date.
+fn read(
     bytes: &[u8],
     options: &ForeignOptions,
     stop: &dyn Fn() -> bool,
     is_eventual: bool,
 ) -> Result<History, HistoryError> {
-    let Some(reader) = reader(options.format) else { return read_own_format(bytes, options) };
-    let converted =
-        if options.format == Format::Txt { intervals::from_latin1(bytes) } else { None };
-    let mut text = Text::until(converted.as_ref().map_or(bytes, String::as_bytes), stop)?;
-
-    // Two kinds of file share a format with other tools, but have a reader of their own.
-    if intervals::is_in(text.as_str(), options.format) {
-        return intervals::read(&text, options);
+    if options.format == Format::Jsonl {
+        return read_own_format(bytes, options);
     }
+    let (format, decoded) = decode(bytes, options.format)?;
+    let options = &ForeignOptions { format, ..options.clone() };
+    let mut text = Text::until(&decoded, stop);
+
+    let Some(reader) = reader(format) else { return intervals::read(&text, options) };
     if matches!(options.format, Format::Edn | Format::Porcupine)
         && let Some(settings) = exported::settings(&text)
     {
@@ -155,33 +155,39 @@ fn read_plain(
     Ok(history)
 }
 
+/// Returns the format of a file, which may be more exact than the `named` one, and its text.
+fn decode(bytes: &[u8], named: Format) -> Result<(Format, Cow<'_, str>), HistoryError> {
+    let format = named.refined(bytes);
+    let decode = if format == Format::Csv { encoding::decode_table } else { encoding::decode };
+    Ok((format, decode(bytes)?))
+}
+
 /// Returns the 1-based line number of the event with this index. A history does not store line
 /// numbers, so this parses the input again.
 #[must_use]
 pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
-    let bytes = to_plain(bytes).ok()?;
-    let text = Text::new(&bytes).ok()?;
-    if intervals::is_in(text.as_str(), format) {
-        return intervals::line_of_event(&text, format, index);
-    }
-    // Only the native format has no reader. Each of its events is a line of JSON.
-    let Some(reader) = reader(format) else {
+    let (format, decoded) = decode(bytes, format).ok()?;
+    let text = Text::new(&decoded);
+    if format == Format::Jsonl {
         let is_event =
             |line| serde_json::from_str(line).is_ok_and(|event: Event| event.index == index);
         return text
             .lines()
             .find(|line| !line.text.is_empty() && is_event(line.text))
             .map(|line| line.number);
+    }
+    let Some(reader) = reader(format) else {
+        return intervals::line_of_event(&text, format, index);
     };
     assemble::line_of_event(reader(&text).ok()?.events, format, index)
 }
 
 type Reader = fn(&Text<'_>) -> Result<raw::RecordedEvents, HistoryError>;
 
-/// Returns the reader of a format, or `None` for the format of this project.
+/// Returns the reader of a format, or `None` if the format does not go through `assemble`.
 fn reader(format: Format) -> Option<Reader> {
     Some(match format {
-        Format::Jsonl => return None,
+        Format::Jsonl | Format::Csv | Format::Records => return None,
         Format::Edn => jepsen::read,
         Format::Txt => txt::read,
         Format::Log => log::read,
@@ -197,7 +203,11 @@ fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, Hi
         let problem = "this history is in the native format: its keys are in its `key` fields";
         return Err(HistoryError::Header { column: 1, problem: problem.to_owned() });
     }
-    let mut history = read_jsonl(encoding::without_mark(bytes))?;
+    // `read_jsonl` checks UTF-8 line by line, so that the last line may end within a character.
+    let mut history = match encoding::is_utf16(bytes) {
+        true => read_jsonl(encoding::decode(bytes)?.as_bytes())?,
+        false => read_jsonl(bytes)?,
+    };
     override_header(&mut history, options);
     Ok(history)
 }

@@ -1,12 +1,14 @@
 //! The input text, shared by the readers of all foreign formats.
 //!
 //! The readers work with byte offsets. Lines are counted on demand, because an index of all lines
-//! could be larger than the text. Lines end in `\n` or `\r\n`. A byte order mark at the start is
-//! skipped. The text also tells the readers when the caller wants them to stop.
+//! could be larger than the text. Lines end in `\n` or `\r\n`. The text also tells the readers
+//! when the caller wants them to stop.
 
 use crate::HistoryError;
-use crate::encoding::{StopCheck, without_mark};
 use std::cell::Cell;
+
+/// How many bytes are read before the caller is asked again whether to stop.
+const STOP_INTERVAL_BYTES: usize = 1 << 20;
 
 /// An error at a byte offset.
 #[derive(Debug)]
@@ -39,36 +41,36 @@ pub(super) struct Text<'a> {
     text: &'a str,
     /// The offset that was last looked up, and the number of its line.
     cursor: Cell<(usize, u64)>,
-    stop: StopCheck<'a>,
+    stop: &'a dyn Fn() -> bool,
+    /// The offset at which to call `stop` next.
+    next_stop: Cell<usize>,
     /// Whether the sets in this text must stay distinct from lists.
     pub(super) marks_sets: bool,
 }
 
 impl<'a> Text<'a> {
-    /// Decodes the bytes as UTF-8.
-    pub(super) fn new(bytes: &'a [u8]) -> Result<Self, HistoryError> {
-        Self::until(bytes, &|| false)
+    pub(super) fn new(text: &'a str) -> Self {
+        Self::until(text, &|| false)
     }
 
     /// Like [`Self::new`], but reading ends early once `stop` returns true. The caller must then
     /// discard the result.
-    pub(super) fn until(bytes: &'a [u8], stop: &'a dyn Fn() -> bool) -> Result<Self, HistoryError> {
-        let bytes = without_mark(bytes);
-        let text = std::str::from_utf8(bytes).map_err(|error| {
-            let good = &bytes[..error.valid_up_to()];
-            let line_start = good.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1);
-            HistoryError::Event {
-                line: 1 + newlines(good),
-                column: (good.len() - line_start) as u64 + 1,
-                problem: "this is not UTF-8 text".to_owned(),
-            }
-        })?;
-        Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop), marks_sets: false })
+    pub(super) fn until(text: &'a str, stop: &'a dyn Fn() -> bool) -> Self {
+        let next_stop = Cell::new(STOP_INTERVAL_BYTES);
+        Self { text, cursor: Cell::new((0, 1)), stop, next_stop, marks_sets: false }
     }
 
     /// Fails if the caller wants reading to stop. `at` is the offset that the reader has reached.
+    #[inline]
     pub(super) fn proceed(&self, at: usize) -> Result<(), HistoryError> {
-        self.stop.proceed(at)
+        if at < self.next_stop.get() {
+            return Ok(());
+        }
+        if (self.stop)() {
+            return Err(HistoryError::Read { line: 1, source: std::io::Error::other("stopped") });
+        }
+        self.next_stop.set(at + STOP_INTERVAL_BYTES);
+        Ok(())
     }
 
     pub(super) fn as_str(&self) -> &'a str {
@@ -133,7 +135,7 @@ mod tests {
     #[test]
     fn lines_are_found_in_any_order() {
         let bytes = "ab\n".repeat(200);
-        let text = Text::new(bytes.as_bytes()).unwrap();
+        let text = Text::new(&bytes);
         for at in [0, 2, 3, 599, 600, 5, 6, 6, 450, 0] {
             // Each line has three bytes.
             assert_eq!(text.line(at), 1 + at as u64 / 3, "{at}");
@@ -143,7 +145,7 @@ mod tests {
     #[test]
     fn lines_end_when_the_caller_stops() {
         let bytes = format!("{}\n", "x".repeat(1023)).repeat(4096);
-        let count = |stops| Text::until(bytes.as_bytes(), &move || stops).unwrap().lines().count();
+        let count = |stops| Text::until(&bytes, &move || stops).lines().count();
         // The reader asks whether to stop after 1 MiB, which is 1,024 of these lines.
         assert_eq!((count(false), count(true)), (4096, 1024));
     }

@@ -6,11 +6,10 @@
 
 use super::edn::Reader;
 use super::elle::json_error;
-use super::format::valid_text;
 use super::raw::RawEvent;
 use super::text::{Line, SyntaxError, Text};
 use super::{Format, intervals, txt};
-use crate::encoding::{start_to_utf8, without_preamble};
+use crate::encoding::{Misfit, decode_lossy};
 use crate::header::EXAMPLE;
 use serde_json::{Map, Value};
 
@@ -72,11 +71,14 @@ impl Unrecognised {
     #[must_use]
     pub fn explain(start: &[u8]) -> Option<Self> {
         binary(start).or_else(|| {
-            let start = start_to_utf8(start);
-            let text = Text::new(valid_text(&start).as_bytes()).ok()?;
-            let whole = text.as_str();
-            // The offset of the first text after any leading comments and code fence.
-            let at = whole.len() - without_preamble(whole.as_bytes()).trim_ascii_start().len();
+            let whole = decode_lossy(start);
+            let text = Text::new(&whole);
+            if let Some(Misfit { at, problem, advice }) = Misfit::find(&whole) {
+                let damaged = Self::damaged(&text, SyntaxError::new(at, problem));
+                return Some(Self { advice: advice.to_owned(), ..damaged });
+            }
+
+            let at = whole.len() - whole.trim_start().len();
             markup(&whole[at..])
                 .or_else(|| json(&text, at))
                 .or_else(|| edn(&text, at))

@@ -4,7 +4,7 @@
 //! accept the same format.
 
 use crate::header::ParsedHeader;
-use crate::{Event, Header, HistoryError, VERSION, exact};
+use crate::{Event, Header, HistoryError, VERSION, encoding, exact};
 use serde::Deserialize;
 
 /// Parses a line as the header. Also returns whether the header states the initial value of the
@@ -62,6 +62,9 @@ fn parse<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Result<T, (u64, String)> {
         Some(_) => {}
     }
     serde_json::from_slice(line).map_err(|error| {
+        if let Err(malformed) = str::from_utf8(line) {
+            return (malformed.valid_up_to() as u64 + 1, encoding::malformed_problem("UTF-8"));
+        }
         // An error on serde's second line lies after the newline, so report the end of the line.
         let column = if error.line() > 1 { line.len() } else { error.column() };
         let problem = if error.is_eof() {

@@ -7,7 +7,7 @@
 //! verdict.
 
 use super::latest::LATEST;
-use crate::commands::cli::CheckArgs;
+use crate::commands::cli::{CheckArgs, HistoryArgs};
 use crate::output::exhibits::{self, Sources};
 use crate::output::terminal::files::{self, FileResult};
 use crate::output::terminal::progress::{Progress, busy};
@@ -33,7 +33,7 @@ pub fn execute(args: &CheckArgs, model: Option<&'static ExternalModel>) -> Resul
     if let [path] = &args.paths[..] {
         // A script that has lost its path must not pass by some other run.
         let describes_history =
-            args.workload.is_some() || args.initial.is_some() || model.is_some();
+            args.history.workload.is_some() || args.history.initial.is_some() || model.is_some();
         if path == Path::new(LATEST) && (describes_history || has_piped_input()) {
             return Err(Failure::usage("no history was named").hint(
                 "name a file, `-` for standard input, or `results/latest` for the latest run",
@@ -66,17 +66,9 @@ fn has_piped_input() -> bool {
 
 fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
     CheckOptions {
-        workload: args.workload.clone().or(has_model.then(|| ExternalModel::NAME.to_owned())),
-        initial: args.initial.clone(),
-        consistency: args.consistency.clone(),
-        cas_fail_observes: args.cas_fail_observes,
-        format: args.format.0,
-        independent: args.independent,
         certify: args.certificate.is_some(),
         prove: args.prove,
-        budget: args.budget,
-        memory_bytes: args.memory,
-        ..CheckOptions::default()
+        ..args.history.options(has_model)
     }
 }
 
@@ -175,12 +167,12 @@ fn judge(
     // `harness report` must read the input again, which a pipe does not allow.
     let can_be_reread = path.is_file() || path.is_dir();
     context.report_arguments = can_be_reread
-        .then(|| report_arguments(&path, args) + &judging::model_flag(&judged.document));
+        .then(|| report_arguments(&path, &args.history) + &judging::model_flag(&judged.document));
     Ok((judged, context))
 }
 
 /// Returns the arguments that make `harness report` read the history with the same options.
-fn report_arguments(path: &Path, args: &CheckArgs) -> String {
+fn report_arguments(path: &Path, args: &HistoryArgs) -> String {
     let words = [
         args.workload.as_ref().map(|name| format!("--workload={name}")),
         args.format.0.map(|format| format!("--format={}", format.name())),

@@ -10,7 +10,7 @@ use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::{self, style::Style};
 use crate::verdicts::Verdict;
 use crate::verdicts::fact;
-use crate::verdicts::judging::{self, CheckOptions, STDIN};
+use crate::verdicts::judging::{self, STDIN};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
@@ -146,27 +146,16 @@ fn load(
     args: &ReportArgs,
     model: Option<&'static ExternalModel>,
 ) -> Result<Inputs, Failure> {
-    let options = CheckOptions {
-        workload: args.workload.clone().or(model.map(|_| ExternalModel::NAME.to_owned())),
-        initial: args.initial.clone(),
-        consistency: args.consistency.clone(),
-        cas_fail_observes: args.cas_fail_observes,
-        format: args.format.0,
-        independent: args.independent,
-        budget: args.budget,
-        memory_bytes: args.memory,
-        ..CheckOptions::default()
-    };
-
+    let options = args.history.options(model.is_some());
     if !path.is_dir() {
         return Inputs::judge_file(path, &options, model);
     }
 
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
     let changes_promise = options.workload.is_some()
-        || args.initial.is_some()
-        || args.consistency.is_some()
-        || args.cas_fail_observes;
+        || options.initial.is_some()
+        || options.consistency.is_some()
+        || options.cas_fail_observes;
     let has_verdict = judging::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
     // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
     let needs_judging = changes_promise || args.kind == ReportKind::Edn;

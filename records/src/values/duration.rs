@@ -3,9 +3,10 @@
 //! `text` and `parse` are exact inverses to the microsecond. `short` rounds for the screen, and its output is never
 //! parsed.
 
+use jiff::fmt::friendly::SpanParser;
 use std::time::Duration;
 
-/// The units, longest first. `parse` accepts each unit at most once, in this order.
+/// The units, longest first.
 const UNITS: [(&str, u64); 5] =
     [("h", 3_600_000_000), ("m", 60_000_000), ("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
@@ -17,48 +18,17 @@ pub struct ParseDurationError(String);
 /// Parses a duration, such as `500ms`, `90s`, `1.5s`, `5m` or `1m30s`.
 ///
 /// # Errors
-/// When the text has no unit, an unknown one, units out of order, or overflows.
+/// When the text has no unit, an unknown one or units out of order, is finer than a microsecond, or overflows.
 pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
     let error = || ParseDurationError(text.to_owned());
-    let mut rest = text;
-    let mut total: u64 = 0;
-    let mut allowed = &UNITS[..];
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(error)?;
-        let (number, tail) = rest.split_at(digits);
-        let letters = tail.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(letters);
-        let at = allowed.iter().position(|(name, _)| *name == unit).ok_or_else(error)?;
-        let (_, scale) = allowed[at];
-        let part = micros(number, scale).ok_or_else(error)?;
-        total = total.checked_add(part).ok_or_else(error)?;
-        // Only smaller units may follow.
-        allowed = &allowed[at + 1..];
-        rest = tail;
+    // jiff takes a comma for a decimal point, so `1,500ms` would be 1.5 ms.
+    if text.contains(',') {
+        return Err(error());
     }
-    if text.is_empty() { Err(error()) } else { Ok(Duration::from_micros(total)) }
-}
 
-/// Converts a decimal number to microseconds, where one unit has `scale` microseconds. Returns `None` if the number
-/// is malformed, finer than a microsecond or too large.
-fn micros(number: &str, scale: u64) -> Option<u64> {
-    let (whole, fraction) = match number.split_once('.') {
-        Some((_, fraction)) if fraction.is_empty() || fraction.contains('.') => return None,
-        Some(parts) => parts,
-        None => (number, ""),
-    };
-    let whole: u64 = whole.parse().ok()?;
-    let mut total = whole.checked_mul(scale)?;
-    // What a 1 in the current decimal place is worth.
-    let mut place_micros = scale;
-    for digit in fraction.bytes() {
-        if !place_micros.is_multiple_of(10) {
-            return None;
-        }
-        place_micros /= 10;
-        total = total.checked_add(u64::from(digit - b'0') * place_micros)?;
-    }
-    Some(total)
+    let duration = SpanParser::new().parse_unsigned_duration(text).map_err(|_| error())?;
+    let micros = u64::try_from(duration.as_micros()).map_err(|_| error())?;
+    if Duration::from_micros(micros) == duration { Ok(duration) } else { Err(error()) }
 }
 
 /// Formats a duration exactly to the microsecond, in the shortest form: `30s`, `1m30s`, `500ms`, `0s`.
@@ -145,6 +115,9 @@ mod tests {
             "1..5s",
             ".5s",
             "5.s",
+            "1,500ms",
+            "0.5us",
+            "1s ago",
             "99999999999999h",
         ] {
             assert!(parse(bad).is_err(), "{bad}");

@@ -16,10 +16,9 @@ pub fn read_settings(path: &Path) -> Result<String, String> {
     if bytes.len() as u64 > LIMIT_BYTES {
         return Err(format!("it is larger than the limit of {} MiB", LIMIT_BYTES >> 20));
     }
-    let plain = history::to_plain(&bytes).map_err(|e| e.to_string())?;
-    let text = str::from_utf8(&plain).map_err(|_| "it is not UTF-8; save it in that encoding")?;
+    let text = history::decode(&bytes).map_err(|e| e.to_string())?;
     // TOML keeps the carriage returns in a string of several lines, which may be a shell script.
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    Ok(text.replace("\r\n", "\n"))
 }
 
 /// Returns the line number of the byte at `offset`.

@@ -13,6 +13,7 @@ mod fault_phase;
 pub mod live_recovery;
 pub mod logs;
 pub mod network;
+mod process_stat;
 pub mod recorder;
 pub mod resources;
 pub mod ring;
@@ -20,4 +21,5 @@ pub mod stall;
 mod thread;
 
 pub use fault_phase::FaultPhase;
+pub use process_stat::ProcessStat;
 pub use thread::OwnedThread;

@@ -425,7 +425,7 @@ impl std::fmt::Display for PossibleSums {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::generator::random::Random;
+    use history::Random;
     use crate::promise::tests::{Line::*, judge, judge_at, read as history_of};
 
     #[test]

@@ -3,8 +3,9 @@
 
 use super::program::quoted;
 use crate::generator::keys::ActiveKeys;
-use crate::generator::random::{Random, WorkerStreams};
+use crate::generator::random::WorkerStreams;
 use crate::{Caller, Completion, Generator, Invocation, Settings};
+use history::Random;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};

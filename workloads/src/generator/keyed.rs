@@ -15,11 +15,11 @@
 
 use crate::client::is_unsupported;
 use crate::generator::keys::ActiveKeys;
-use crate::generator::random::Random;
 use crate::generator::resting::{RestingChange, RestingKeys};
 use crate::{
     Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, Settings, WeightFactors,
 };
+use history::Random;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -136,7 +136,7 @@ impl SharedState {
         const DELETE: usize = 3;
 
         let weights = self.current_weights();
-        let drawn = worker.draw.weighted(weights.into_iter());
+        let drawn = worker.draw.weighted_index(weights.into_iter());
         let key = self.keys.draw(&mut worker.draw);
         let is_active = |(key, _): &(String, i64)| self.keys.is_active(key);
         let known_value = worker.known_value.clone().filter(is_active);

@@ -6,8 +6,8 @@
 //!
 //! If the user has bounded the keys, none is replaced.
 
-use crate::generator::random::Random;
 use crate::{Emphasis, Settings};
+use history::Random;
 use std::collections::HashMap;
 
 /// The weight of the first key relative to each other key. With five keys, the first gets half of
@@ -69,7 +69,7 @@ impl ActiveKeys {
     pub(crate) fn draw(&self, draw: &mut Random) -> String {
         let places = 0..self.emphasis.keys(self.active.len());
         let weights = places.map(|place| if place == 0 { FIRST_KEY_WEIGHT } else { 1 });
-        self.active[draw.weighted(weights)].key.clone()
+        self.active[draw.weighted_index(weights)].key.clone()
     }
 
     /// Returns one of the latest keys, which may have retired.

@@ -94,7 +94,8 @@ impl Generator for MixGenerator {
         let key = self.keys.draw(random);
         self.keys.count_operation(&key);
 
-        let drawn = &self.rows[random.weighted(self.rows.iter().map(|(_, weight, _)| *weight))];
+        let drawn =
+            &self.rows[random.weighted_index(self.rows.iter().map(|(_, weight, _)| *weight))];
         let read = self.rows.iter().find(|(f, ..)| caller.reads_only && *f == "read");
         let (f, _, argument) = *read.unwrap_or(drawn);
         if self.keys.emphasis == Emphasis::Drain

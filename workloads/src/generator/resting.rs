@@ -6,8 +6,8 @@
 //! If the keys are bounded, a fixed few rest. Each is written once between two inquiries.
 
 use crate::generator::keys::ActiveKeys;
-use crate::generator::random::Random;
 use crate::{Completion, Invocation};
+use history::Random;
 use std::collections::HashSet;
 
 /// At least this many writes go to the active keys between two changes of resting keys.

@@ -12,7 +12,6 @@ use runner::plans::Plan;
 use runner::systems::{call, is_file};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
@@ -30,14 +29,6 @@ const SHARED_PREFIXES: [&str; 3] = ["/", "/usr", "/usr/local"];
 pub(in super::super) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric() && !"/._-+@{}".contains(c))
         .filter(|word| !word.is_empty())
-}
-
-pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
-    let may_run = |path: &PathBuf| {
-        path.metadata()
-            .is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
-    };
-    env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(name)).find(may_run)
 }
 
 /// What a run needs from the host.
@@ -212,7 +203,8 @@ impl Needs {
 
     /// Adds a file or a program on the PATH, with the installation that it belongs to.
     fn add_program(&mut self, name: &str) {
-        let path = if name.contains('/') { Some(self.resolve(name)) } else { on_path(name) };
+        let path =
+            if name.contains('/') { Some(self.resolve(name)) } else { which::which(name).ok() };
         let Some(path) = path.map(|path| self.directory.join(path)).filter(|path| path.is_file())
         else {
             return;

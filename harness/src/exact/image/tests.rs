@@ -1,6 +1,6 @@
 //! Tests which files enter an image, and that only their names and contents matter.
 
-use super::needs::{Needs, on_path};
+use super::needs::Needs;
 use super::*;
 use records::values::seed::Seed;
 use runner::plans::{Plan, Request};
@@ -66,7 +66,9 @@ fn a_system_file_brings_its_programs_and_files_and_nothing_else() {
     ]);
     let needs = project.needs();
     assert_eq!(project.files_in(&needs.image), ["conf/a", "my.toml", "start.sh"]);
-    assert!(needs.image.entries.contains_key(&on_path("sleep").unwrap().canonicalize().unwrap()));
+    assert!(
+        needs.image.entries.contains_key(&which::which("sleep").unwrap().canonicalize().unwrap())
+    );
     assert!(needs.image.digests().keys().any(|path| path.contains("/ld-")));
     assert_eq!(Vec::from_iter(needs.inherited), ["CARGO_MANIFEST_DIR"]);
     assert!(!needs.environment.contains_key("CARGO_MANIFEST_DIR"));
@@ -74,7 +76,7 @@ fn a_system_file_brings_its_programs_and_files_and_nothing_else() {
 
 #[test]
 fn a_script_in_python_brings_its_imports() {
-    if on_path("python3").is_none() {
+    if which::which("python3").is_err() {
         return writeln!(io::stderr(), "skipped: there is no python3").unwrap();
     }
     let project = Project::with(&[

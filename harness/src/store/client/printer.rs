@@ -54,7 +54,7 @@ pub(crate) fn failure_line(
 ) -> Option<String> {
     let arguments: Vec<OsString> = arguments.skip(1).take_while(|word| word != "--").collect();
     let verb = arguments.iter().find(|word| !word.as_encoded_bytes().starts_with(b"-"))?;
-    let Failure { exit, message, details, hints } = failure;
+    let Failure { exit, message, details, hints, .. } = failure;
     let kind = match exit {
         Exit::Invalid => "refused",
         Exit::Unknown | Exit::Interrupted => "unknown",

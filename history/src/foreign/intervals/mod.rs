@@ -9,9 +9,6 @@
 //! `record` knows the names of the fields, and fills records from JSON. `table` fills them from CSV. `clock` converts
 //! their times, `call` works out what each operation did, and `clients` gives each one a sequential process.
 //! `doubts` refuses reads that only look wrong.
-//!
-//! [`Format`] is released and cannot grow. So these files count as [`Format::Elle`] if they are JSON and as
-//! [`Format::Txt`] if they are tables, and their first record or their titles tell them from files of events.
 
 mod call;
 mod clients;
@@ -29,18 +26,9 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 pub(super) use record::is_record;
-pub(super) use table::{from_latin1, has_some_titles, is_table};
+pub(super) use table::{has_some_titles, is_table};
 
-/// Returns whether a text of this format has one record for each operation.
-pub(super) fn is_in(text: &str, format: Format) -> bool {
-    match format {
-        Format::Elle => super::format::first_item(text).is_some_and(|first| is_record(&first)),
-        Format::Txt => is_table(text),
-        _ => false,
-    }
-}
-
-/// Reads a text for which [`is_in`] holds.
+/// Reads a text of the format [`Format::Csv`] or [`Format::Records`].
 pub(super) fn read(text: &Text<'_>, options: &ForeignOptions) -> Result<History, HistoryError> {
     if options.independent {
         let problem = "this file has a record for each operation, so its keys belong in a field \
@@ -89,7 +77,7 @@ fn calls(
 ) -> Result<Vec<Call>, HistoryError> {
     let mut ignored = BTreeSet::new();
     let records = match options.format {
-        Format::Txt => table::read(text, &mut ignored)?,
+        Format::Csv => table::read(text, &mut ignored)?,
         _ => elle::objects(text, &mut |map, line| Record::from_json(map, line, &mut ignored))?,
     };
     if !ignored.is_empty() {
@@ -106,7 +94,7 @@ fn calls(
     if lacks_outputs && !ignored.is_empty() {
         doubts::refuse_empty_reads(&calls)?;
     }
-    if options.format == Format::Txt {
+    if options.format == Format::Csv {
         doubts::refuse_reformatted_numbers(&calls)?;
         doubts::refuse_stray_spaces(&calls)?;
     }
@@ -169,7 +157,7 @@ fn unify_absent_values(events: &mut [Event], initial: &Value, format: Format) {
     // One spelling replaces the other only if no operation stores it as a real value.
     let (from, to) = if initial.is_null() && !stores(&empty) {
         (empty, Value::Null)
-    } else if *initial == empty && format == Format::Txt && !stores(&Value::Null) {
+    } else if *initial == empty && format == Format::Csv && !stores(&Value::Null) {
         (Value::Null, empty)
     } else {
         return;

@@ -28,20 +28,10 @@ pub(in crate::foreign) fn has_some_titles(line: &str) -> bool {
     line.split(SEPARATORS).filter_map(Title::parse).count() >= 3
 }
 
-/// Converts a table that a spreadsheet saved with one byte for each character. Different bytes stay different
-/// characters, so the exact code page cannot change the verdict. Returns `None` if any of the text is UTF-8 beyond ASCII.
-pub(in crate::foreign) fn from_latin1(bytes: &[u8]) -> Option<String> {
-    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(SEARCHED_BYTES)]);
-    let is_latin1 = is_table(&start)
-        && !bytes.is_ascii()
-        && bytes.utf8_chunks().all(|chunk| chunk.valid().is_ascii());
-    is_latin1.then(|| bytes.iter().copied().map(char::from).collect())
-}
-
 /// Returns the offset of the line with the titles, and the separator.
 fn find_titles(text: &str) -> Option<(usize, char)> {
     let mut at = 0;
-    let lines = text.split_inclusive(['\n', '\r']).map(|line| {
+    let lines = text.split_inclusive('\n').map(|line| {
         at += line.len();
         (at - line.len(), line)
     });

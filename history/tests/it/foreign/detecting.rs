@@ -99,9 +99,5 @@ fn names_are_read_back() {
     }
     let error = "EDN".parse::<Format>().unwrap_err();
     assert_eq!(error, ParseFormatError("EDN".to_owned()));
-    assert!(
-        error
-            .to_string()
-            .contains("expected jsonl, edn, txt, log, porcupine, elle, awdit or isovista")
-    );
+    assert!(error.to_string().contains("expected one of jsonl, edn, "), "{error}");
 }

@@ -1,6 +1,6 @@
 //! Tests files with one record for each operation, as JSON and as CSV.
 
-use super::{all_said, named, options};
+use super::{all_said, named, options, read};
 use history::{Format, History, HistoryError, Order, line_of_event, read_foreign};
 
 const TITLES: &str = "client,op,key,value,result,status,start,end\n";
@@ -31,7 +31,6 @@ fn every_way_to_save_a_table_gives_the_same_operations() {
         separated(" , "),
         indented,
         format!("\u{feff}{}", clean.replace('\n', "\r\n")),
-        clean.replace('\n', "\r"),
         format!("{TITLES}{reversed}"),
         format!("Run 5,,,\n\n{clean},,,\n{TITLES}"),
         format!("\"Client ID\",Operation,Key,Input,Output,Outcome,Call Time,returned_at\n{ROWS}"),
@@ -43,6 +42,18 @@ fn every_way_to_save_a_table_gives_the_same_operations() {
     assert_eq!((all_said(&expected), expected.order), (SAID.map(String::from).into(), Order::Time));
     for file in files {
         assert_eq!(detect_and_read(&file).unwrap(), expected, "{}", String::from_utf8_lossy(&file));
+    }
+}
+
+#[test]
+fn a_table_is_also_named_txt_and_records_are_also_named_elle() {
+    let table = format!("{TITLES}{ROWS}");
+    let record = r#"{"process":0,"f":"write","value":3,"type":"ok","start":10,"end":20}"#;
+    for (text, format, other_name) in
+        [(&*table, Format::Csv, Format::Txt), (record, Format::Records, Format::Elle)]
+    {
+        assert_eq!(Format::detect(text.as_bytes()), Some(format));
+        assert_eq!(read(other_name, text), read(format, text));
     }
 }
 

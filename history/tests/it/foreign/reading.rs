@@ -369,7 +369,7 @@ fn utf16_is_read_where_its_mark_says_so() {
             assert_eq!(Format::detect(bytes), Some(format));
             assert_eq!(read_foreign(bytes, &options(format)).unwrap(), read(format, text));
             let cut = read_foreign(&bytes[..bytes.len() - 1], &options(format)).unwrap_err();
-            assert!(cut.to_string().contains("is not valid UTF-16"), "{cut}");
+            assert!(cut.to_string().contains("is not UTF-16"), "{cut}");
         }
     }
 }
@@ -379,7 +379,7 @@ fn bytes_that_are_no_text_are_refused_where_they_stand() {
     for format in [Format::Edn, Format::Txt, Format::Log, Format::Porcupine, Format::Elle] {
         let bytes = b"\xef\xbb\xbfab\n; \xff\n";
         let error = read_foreign(bytes, &options(format)).unwrap_err();
-        assert_eq!(error.to_string(), "line 2, column 3: this is not UTF-8 text");
+        assert!(error.to_string().starts_with("line 2, column 3: this is not UTF-8"), "{error}");
     }
 }
 

@@ -1,11 +1,11 @@
-//! Tests histories that an editor or a web page saved in another form. They must be read as the
-//! same history, with the same line numbers.
+//! Tests histories that an editor, a spreadsheet or a web page saved in another form. Each is read as the same history,
+//! or refused with its cause.
 
-use super::{all_said, options, read};
-use history::{Format, is_plain, read_foreign, to_plain};
+use super::{all_said, options, read, refused};
+use history::{Format, HistoryError, Unrecognised, line_of_event, read_foreign};
 
 /// A write and a read of its value, in the formats whose lines differ most.
-const HISTORIES: [(Format, &str); 4] = [
+const HISTORIES: [(Format, &str); 5] = [
     (
         Format::Jsonl,
         r#"{"history":1,"workload":"register"}
@@ -35,68 +35,83 @@ const HISTORIES: [(Format, &str); 4] = [
 {"process":1,"type":"ok","f":"read","value":3}
 "#,
     ),
+    (Format::Csv, "client,op,value,start,end\n0,write,3,1,2\n1,read,3,3,4\n"),
 ];
 
+/// Returns the line and the column at which a file is refused.
+fn place_of_refusal(format: Format, bytes: &[u8]) -> (u64, u64) {
+    match read_foreign(bytes, &options(format)) {
+        Err(HistoryError::Event { line, column, .. }) => (line, column),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Returns a table with a write of the first value, and a read of the second.
+fn table(written: &[u8], read: &[u8]) -> Vec<u8> {
+    [b"client,op,start,end,value\n0,write,1,2,", written, b"\n1,read,3,4,", read, b"\n"].concat()
+}
+
 #[test]
-fn the_form_of_the_text_changes_no_history() {
+fn a_code_block_and_bare_carriage_returns_are_refused_with_their_cause() {
     for (format, text) in HISTORIES {
-        let expected = all_said(&read(format, text));
-        assert!(is_plain(text.as_bytes()));
-        for saved in [
-            // Carriage returns as line ends.
-            text.replace('\n', "\r"),
-            text.trim_end().replace('\n', "\r") + "\n",
-            // A code block of Markdown.
-            format!("```\n{text}```\n"),
-            format!("```json\r\n{}```", text.replace('\n', "\r\n")),
-            format!("```\n{text}"),
-            format!("\u{feff}# A heading\n\n```` edn\n\n{text}\n````\n\n"),
-            // Comments above the history.
-            format!("# node n1, seed 3\n#\n{text}"),
-            format!("; saved by hand\n// twice\n{text}"),
+        for (saved, cause) in [
+            (text.replace('\n', "\r"), "carriage return"),
+            (text.trim_end().replace('\n', "\r") + "\n", "carriage return"),
+            (format!("\n```json\n{text}```\n"), "line 2, column 1: this opens a code block"),
         ] {
-            assert_eq!(Format::detect(saved.as_bytes()), Some(format), "{saved}");
-            assert!(!is_plain(saved.as_bytes()), "{saved}");
-            assert_eq!(all_said(&read(format, &saved)), expected, "{saved}");
+            assert_eq!(Format::detect(saved.as_bytes()), None, "{saved}");
+            let problem = Unrecognised::explain(saved.as_bytes()).unwrap().problem;
+            assert!(problem.contains(cause), "{problem}");
+
+            // Naming the format does not get the file past the refusal.
+            let error = refused(format, &saved);
+            assert!(format == Format::Jsonl || error.contains(cause), "{error}");
         }
     }
 }
 
 #[test]
-fn lines_keep_their_numbers() {
-    for (format, text) in HISTORIES {
-        let damaged = format!("# a comment\n```\n{text}damaged 1\n```\n");
-        let error = read_foreign(damaged.as_bytes(), &options(format)).unwrap_err().to_string();
-        let line = 3 + text.lines().count();
-        assert!(error.starts_with(&format!("line {line}, column ")), "{error}");
-    }
+fn a_carriage_return_within_a_line_belongs_to_it() {
+    let text = "0\t:invoke\t:read\tnil\n0\t:info\t:read\tnil\tcurl\r100 %\n";
+    assert_eq!(read(Format::Txt, text).operations.len(), 1);
 }
 
 #[test]
-fn text_after_a_code_block_is_refused() {
-    for (format, text) in HISTORIES {
-        let page = format!("```\n{text}```\n\nThis history is valid.\n");
-        assert_eq!(Format::detect(page.as_bytes()), Some(format));
-        let error = read_foreign(page.as_bytes(), &options(format)).unwrap_err().to_string();
-        let line = 4 + text.lines().count();
-        let problem = "text follows the code block; keep only the lines between its fences";
-        assert_eq!(error, format!("line {line}, column 1: {problem}"));
+fn no_two_bytes_of_a_latin1_table_become_one_value() {
+    let mut values = std::collections::BTreeSet::new();
+    for byte in 0x80..=0xff {
+        let bytes = table(&[b'a', byte, b'z'], b"");
+        let history = read_foreign(&bytes, &options(Format::Csv)).unwrap();
+        values.insert(all_said(&history).remove(0));
+        assert_eq!(line_of_event(&bytes, Format::Csv, 2), Some(3), "the read is in line 3");
     }
+    assert_eq!(values.len(), 128);
 }
 
 #[test]
-fn what_may_belong_to_the_history_stays() {
-    for text in [
-        // In EDN, `#` also begins a tag or discards a value.
-        "#jepsen.history.Op{:process 0, :type :ok}\n",
-        "#_ {:process 0}\n",
-        // A carriage return within an error is not a line end.
-        "0\t:info\t:read\tnil\tcurl\r100 %\n",
-        // One backtick opens no code block.
-        "`a`\n",
-        "\u{feff}\n\n{}",
-    ] {
-        assert!(is_plain(text.as_bytes()), "{text}");
-        assert_eq!(to_plain(text.as_bytes()).unwrap(), text.as_bytes());
-    }
+fn malformed_text_is_refused_where_it_stands() {
+    // Either encoding would make two values of one letter.
+    let (utf8, latin1) = ("é".as_bytes(), &b"\xe9"[..]);
+    assert_eq!(place_of_refusal(Format::Csv, &table(utf8, latin1)), (3, 12));
+    assert_eq!(place_of_refusal(Format::Csv, &table(latin1, utf8)), (2, 13));
+
+    // The byte order mark says UTF-8.
+    let marked = [b"\xef\xbb\xbf", &table(latin1, latin1)[..]].concat();
+    assert_eq!(place_of_refusal(Format::Csv, &marked), (2, 13));
+
+    // Only a table may be Latin-1.
+    assert_eq!(place_of_refusal(Format::Txt, b"0\t:invoke\t:write\t\"\xe9\"\n"), (1, 19));
+
+    // A surrogate lacks its other half.
+    assert_eq!(place_of_refusal(Format::Edn, b"\xff\xfe\n\0a\0\x00\xd8b\0"), (2, 2));
+}
+
+#[test]
+fn the_native_format_names_malformed_text_unless_the_last_line_was_cut() {
+    let (format, text) = HISTORIES[0];
+    let cut = [text.as_bytes(), b"{\"f\":\"\xc3"].concat();
+    assert!(read_foreign(&cut, &options(format)).unwrap().left_out);
+
+    let error = read_foreign(&[&cut[..], b"\"}\n"].concat(), &options(format)).unwrap_err();
+    assert!(error.to_string().starts_with("line 6, column 7: this is not UTF-8"), "{error}");
 }

@@ -12,11 +12,13 @@ pub use values::budget;
 pub use values::{FormatArg, OutputArgs};
 
 use super::latest::LATEST;
+use crate::verdicts::judging::CheckOptions;
 use clap::Args;
 use records::plan::workload::consistency;
 use std::path::PathBuf;
 use std::time::Duration;
 use values::{bytes, format, json_value};
+use workloads::ExternalModel;
 
 /// `harness check`.
 #[derive(Clone, Debug, Args)]
@@ -35,6 +37,23 @@ pub struct CheckArgs {
     /// A history may also have one record for each operation, with a start and an end, as JSON or CSV; `harness help histories`.
     #[arg(value_name = "FILE|RUN", default_value = LATEST)]
     pub paths: Vec<PathBuf>,
+    /// The flags that say how to read and judge a history.
+    #[command(flatten)]
+    pub history: HistoryArgs,
+    /// Write a legal order of each key's operations to this file, if the history is valid
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// If the history is valid, plant violations into copies and count how many are caught
+    #[arg(long)]
+    pub prove: bool,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// The flags that `harness check` and `harness report` share.
+#[derive(Clone, Debug, Args)]
+pub struct HistoryArgs {
     /// Check as a history of this workload, whatever its header says; `harness list workloads`
     #[arg(long, value_name = "NAME")]
     pub workload: Option<String>,
@@ -42,7 +61,7 @@ pub struct CheckArgs {
     ///
     /// auto (look at it), jsonl (ours), edn (Jepsen's history.edn), txt (its history.txt), log (old `INFO jepsen.util`
     /// lines), porcupine (its key-value logs), elle (elle-cli's JSON), awdit, isovista (their text of
-    /// registers). Records with a start and an end need no flag: CSV counts as txt, and JSON as elle
+    /// registers), csv and records (a table or JSON with a start and an end for each operation; txt and elle read them too)
     #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
     pub format: FormatArg,
     /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
@@ -66,18 +85,26 @@ pub struct CheckArgs {
     /// Memory limit for the whole process, the history included
     #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
     pub memory: u64,
-    /// Write a legal order of each key's operations to this file, if the history is valid
-    #[arg(long, value_name = "FILE")]
-    pub certificate: Option<PathBuf>,
-    /// If the history is valid, plant violations into copies and count how many are caught
-    #[arg(long)]
-    pub prove: bool,
-    /// The flags that control the output.
-    #[command(flatten)]
-    pub output: OutputArgs,
     /// Check by your own model, a program; `harness help own-model`
     #[arg(long, value_name = "PATH", conflicts_with = "workload")]
     pub model: Option<PathBuf>,
+}
+
+impl HistoryArgs {
+    pub(super) fn options(&self) -> CheckOptions {
+        let own_model = self.model.is_some().then(|| ExternalModel::NAME.to_owned());
+        CheckOptions {
+            workload: self.workload.clone().or(own_model),
+            initial: self.initial.clone(),
+            consistency: self.consistency.clone(),
+            cas_fail_observes: self.cas_fail_observes,
+            format: self.format.0,
+            independent: self.independent,
+            budget: self.budget,
+            memory_bytes: self.memory,
+            ..CheckOptions::default()
+        }
+    }
 }
 
 /// `harness help`.

@@ -1,12 +1,9 @@
 //! The flags of `harness report`.
 
-use super::text;
-use super::values::{FormatArg, budget, bytes, format, json_value};
+use super::{HistoryArgs, text};
 use crate::commands::latest::LATEST;
 use clap::{Args, ValueEnum};
-use records::plan::workload::consistency;
 use std::path::PathBuf;
-use std::time::Duration;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,33 +32,9 @@ pub struct ReportArgs {
     /// With `--as edn`: only this key, as the single object that Knossos expects
     #[arg(long, value_name = "KEY")]
     pub key: Option<String>,
-    /// Check as a history of this workload
-    #[arg(long, value_name = "NAME")]
-    pub workload: Option<String>,
-    /// The format of the history; `harness help check` lists them
-    #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
-    pub format: FormatArg,
-    /// Read each value as a pair of a key and a value
-    #[arg(long)]
-    pub independent: bool,
-    /// The value of a key that was never written, as JSON
-    #[arg(long, value_name = "VALUE", value_parser = json_value)]
-    pub initial: Option<serde_json::Value>,
-    /// What the system promises, such as `serializable`
-    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
-    pub consistency: Option<String>,
-    /// Treat every failed compare-and-set as a mismatch
-    #[arg(long)]
-    pub cas_fail_observes: bool,
-    /// Time limit for checking each history
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = budget)]
-    pub budget: Duration,
-    /// Memory limit for checking each history
-    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
-    pub memory: u64,
-    /// Check by your own model, a program; `harness help own-model`
-    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
-    pub model: Option<PathBuf>,
+    /// The flags that say how to read and judge a history.
+    #[command(flatten)]
+    pub history: HistoryArgs,
 }
 
 /// What `harness report` writes.

@@ -24,9 +24,6 @@ pub struct FormatArg(pub Option<history::Format>);
 pub(super) fn format(text: &str) -> Result<FormatArg, String> {
     match text {
         "auto" => Ok(FormatArg(None)),
-        "csv" => {
-            Err("`csv` is not a format to name; CSV is detected without `--format`".to_owned())
-        }
         name => {
             name.parse().map(|format| FormatArg(Some(format))).map_err(|e| format!("{e}, or auto"))
         }

@@ -31,9 +31,7 @@ pub fn register(absent: &'static str) {
 }
 
 fn is_first_on_path(program: &Path) -> bool {
-    let folders = env::var_os("PATH").unwrap_or_default();
-    let mut paths = env::split_paths(&folders).map(|folder| folder.join(NAME));
-    let Some(first) = paths.find(|path| path.is_file()) else { return false };
+    let Ok(first) = which::which_global(NAME) else { return false };
     // A relative entry stops working after a `cd`.
     first.is_absolute() && first.canonicalize().ok() == program.canonicalize().ok()
 }

@@ -42,11 +42,11 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         return Err(malformed(path, &HistoryError::Empty));
     }
 
-    // An input that is not plain text is converted as a whole, and `beginning` then holds all of it.
-    if !history::is_plain(&input.beginning) {
+    // UTF-16 is converted as a whole, and `beginning` then holds all of it.
+    if history::is_utf16(&input.beginning) {
         let bytes = read_rest(path, &mut input, None)?;
-        let plain = history::to_plain_until(bytes.into(), &stop);
-        input.beginning = plain.map_err(|e| malformed(path, &e))?.into_owned();
+        let text = history::decode(&bytes).map_err(|e| malformed(path, &e))?;
+        input.beginning = text.into_owned().into_bytes();
     }
 
     let format = match options.format {
@@ -104,9 +104,8 @@ fn detect(path: &Path, input: &mut Input<'_>) -> Result<Format, Failure> {
 
 /// Returns whether a text opens a value of JSON or EDN, or has an invocation. Any other is refused at once.
 fn may_begin_operation(text: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(text);
-    let start = text.trim_start_matches('\u{feff}').trim_start();
-    start.starts_with(['{', '[', '(', ';']) || text.contains(":invoke")
+    let text = history::decode_lossy(text);
+    text.trim_start().starts_with(['{', '[', '(', ';']) || text.contains(":invoke")
 }
 
 pub(super) fn unreadable(path: &Path, error: &Error) -> Failure {
@@ -128,7 +127,7 @@ pub(super) fn open_plain<'a>(
         return None;
     }
     let mut input =
-        Input::open(path, limits).ok().filter(|input| history::is_plain(&input.beginning))?;
+        Input::open(path, limits).ok().filter(|input| !history::is_utf16(&input.beginning))?;
     let format = limits.options.format.or_else(|| detect(path, &mut input).ok())?;
     Some((format, input))
 }
@@ -146,8 +145,10 @@ fn read_rest(
     format: Option<Format>,
 ) -> Result<Vec<u8>, Failure> {
     // The other formats may hold a whole history in one line.
-    let has_lines =
-        matches!(format, Some(Format::Txt | Format::Log | Format::Awdit | Format::IsoVista));
+    let has_lines = matches!(
+        format,
+        Some(Format::Txt | Format::Csv | Format::Log | Format::Awdit | Format::IsoVista)
+    );
 
     let mut bytes = std::mem::take(&mut input.beginning);
     let mut line_start = 0;

@@ -384,10 +384,9 @@ fn unreadable(folder: &RunFolder, why: String) -> Failure {
 fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
     // A plan may have been edited for a replay, and saved in another encoding.
     let bytes = std::fs::read(folder.plan_json()).map_err(|e| unreadable(folder, e.to_string()))?;
-    let text = history::to_plain(&bytes).map_err(|e| unreadable(folder, e.to_string()))?;
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+    let text = history::decode(&bytes).map_err(|e| unreadable(folder, e.to_string()))?;
     let value: serde_json::Value =
-        serde_json::from_slice(text).map_err(|e| unreadable(folder, e.to_string()))?;
+        serde_json::from_str(&text).map_err(|e| unreadable(folder, e.to_string()))?;
     let version = value.get("plan").and_then(serde_json::Value::as_u64);
     let version =
         version.ok_or_else(|| unreadable(folder, "it states no format version".to_owned()))?;

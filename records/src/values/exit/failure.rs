@@ -3,7 +3,14 @@
 use super::Exit;
 use std::fmt;
 
-const UNKNOWN: &str = "unknown ";
+/// What a caller can tell about a [`Failure`] without reading its message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The user gave a name that does not exist, and may have misspelled it.
+    UnknownName,
+    /// Any other error.
+    Other,
+}
 
 /// A user-facing error: one lowercase sentence without a full stop, lines of detail such as the end
 /// of a node's log, and hints. Only the terminal renders it.
@@ -11,6 +18,8 @@ const UNKNOWN: &str = "unknown ";
 pub struct Failure {
     /// The exit code.
     pub exit: Exit,
+    /// The kind of the error.
+    pub kind: FailureKind,
     /// What went wrong.
     pub message: String,
     /// Lines of evidence, printed indented and otherwise unchanged.
@@ -33,7 +42,13 @@ impl Failure {
     }
 
     fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into(), details: Vec::new(), hints: Vec::new() }
+        Self {
+            exit,
+            kind: FailureKind::Other,
+            message: message.into(),
+            details: Vec::new(),
+            hints: Vec::new(),
+        }
     }
 
     /// Adds a hint.
@@ -50,12 +65,12 @@ impl Failure {
 
     /// Creates an error for a misspelled name, such as ``argument `--tim` ``.
     pub fn unknown(name: &str) -> Self {
-        Self::usage(format!("{UNKNOWN}{name}"))
+        Self { kind: FailureKind::UnknownName, ..Self::usage(format!("unknown {name}")) }
     }
 
-    /// Returns whether [`Self::unknown`] created this error. The struct is public, so it cannot get a field for that.
+    /// Returns whether [`Self::unknown`] created this error.
     pub fn is_unknown_name(&self) -> bool {
-        self.message.starts_with(UNKNOWN)
+        self.kind == FailureKind::UnknownName
     }
 
     /// Adds lines of detail.
@@ -89,40 +104,21 @@ impl std::error::Error for Failure {}
 pub fn nearest<'a>(given: &str, known: &[&'a str]) -> Option<&'a str> {
     known
         .iter()
-        .map(|name| (distance(given, name), *name))
+        .map(|name| (strsim::osa_distance(given, name), *name))
         .min()
         .filter(|(distance, name)| *distance <= (name.len() / 3).max(1))
         .map(|(_, name)| name)
 }
 
-/// Returns the edit distance between two short strings, counting insertions, deletions,
-/// substitutions and adjacent transpositions.
-fn distance(a: &str, b: &str) -> usize {
-    let a: Vec<char> = a.chars().collect();
-    let b: Vec<char> = b.chars().collect();
-    // `rows[i][j]` is the distance between the first `i` characters of `a` and the first `j` of `b`.
-    let mut rows = vec![(0..=b.len()).collect::<Vec<usize>>()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let substitution = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let deletion = rows[i - 1][j] + 1;
-            let insertion = row[j - 1] + 1;
-            let mut best = substitution.min(deletion).min(insertion);
-            let is_transposed = i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1];
-            if is_transposed {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
-}
-
 #[cfg(test)]
 mod tests {
-    use super::nearest;
+    use super::{Failure, nearest};
+
+    #[test]
+    fn the_kind_does_not_depend_on_the_message() {
+        assert!(Failure::unknown("fault `kil`").within("plan.toml").is_unknown_name());
+        assert!(!Failure::usage("unknown outcomes need a longer time").is_unknown_name());
+    }
 
     #[test]
     fn slips_are_recognised() {

@@ -5,8 +5,7 @@
 
 mod failure;
 
-pub use failure::Failure;
-pub use failure::nearest;
+pub use failure::{Failure, FailureKind, nearest};
 
 use super::verdict::Verdict;
 use std::process::ExitCode;

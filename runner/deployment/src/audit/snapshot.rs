@@ -10,8 +10,9 @@ use super::table::{self, SocketEntry};
 use faults::netns::Namespaces;
 use history::NodeId;
 use nix::sys::stat::{fstat, stat};
+use recording::ProcessStat;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read};
+use std::io;
 
 /// How many ancestors of a process to check at most.
 const MAX_ANCESTORS: usize = 64;
@@ -322,18 +323,7 @@ fn all_processes() -> Result<Vec<ProcessInfo>, String> {
 }
 
 fn process_info(pid: i32) -> Option<ProcessInfo> {
-    // This runs for every process of the machine, and `read_to_string` would take several system calls.
-    let mut stat = [0; 1024];
-    let count = std::fs::File::open(format!("/proc/{pid}/stat")).ok()?.read(&mut stat).ok()?;
-    let stat = String::from_utf8_lossy(&stat[..count]);
-    // The name of a process may contain any characters and ends at the last parenthesis. After it
-    // come the state, the parent and the group; the start time is the 20th of these fields.
-    let (_, after_name) = stat.rsplit_once(')')?;
-    let mut fields = after_name.split_whitespace().skip(1);
-    let parent = fields.next()?.parse().ok()?;
-    let group = fields.next()?.parse().ok()?;
-    // Skip the 4th to the 19th field.
-    let started = fields.nth(16)?.parse().ok()?;
+    let ProcessStat { parent, group, started, .. } = ProcessStat::read(pid)?;
     Some(ProcessInfo { pid, parent, group, started })
 }
 
@@ -398,8 +388,7 @@ fn unless_gone<T>(process: &str, what: &str, read: io::Result<T>) -> Result<Opti
 
 /// Returns whether a process is gone, a zombie (`Z`) or dead (`X`).
 fn has_ended(process: &str) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with(['Z', 'X']))
+    ProcessStat::read(process).is_none_or(|stat| matches!(stat.state, 'Z' | 'X'))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The labels on everything that a run creates. They say which run it belongs to, and which process owns that run.
 
 use nix::net::if_::if_nametoindex;
+use recording::ProcessStat;
 use std::fmt;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -42,8 +43,9 @@ impl Owner {
         let pid = nix::unistd::getpid().as_raw();
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned();
         let namespace = fs::metadata("/proc/self/ns/pid")?.ino();
-        let (_, started) =
-            status(pid).ok_or_else(|| std::io::Error::other("/proc lacks this process"))?;
+        let stat = ProcessStat::read(pid);
+        let started =
+            stat.ok_or_else(|| std::io::Error::other("/proc lacks this process"))?.started;
         Ok(Self { boot, namespace, pid, started, device: None })
     }
 
@@ -82,8 +84,8 @@ impl Owner {
             return if is_gone { Liveness::Dead } else { Liveness::Unknown };
         }
         let exists = || nix::sys::signal::kill(nix::unistd::Pid::from_raw(other.pid), None);
-        match status(other.pid) {
-            Some((is_zombie, started)) if !is_zombie && started == other.started => Liveness::Alive,
+        match ProcessStat::read(other.pid) {
+            Some(stat) if stat.state != 'Z' && stat.started == other.started => Liveness::Alive,
             // `/proc` may hide the processes of other users.
             None if exists() != Err(nix::errno::Errno::ESRCH) => Liveness::Unknown,
             _ => Liveness::Dead,
@@ -100,14 +102,6 @@ impl fmt::Display for Owner {
 
 fn network_namespace() -> Option<u64> {
     Some(fs::metadata("/proc/thread-self/ns/net").ok()?.ino())
-}
-
-/// Returns whether a process is a zombie, and when it started: fields 3 and 22 of its `stat` line.
-fn status(pid: i32) -> Option<(bool, u64)> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let (_, after_name) = stat.rsplit_once(')')?;
-    let mut fields = after_name.split_whitespace();
-    Some((fields.next()? == "Z", fields.nth(18)?.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::ExitStatus;
 use super::tree::children;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::Pid;
+use recording::ProcessStat;
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -102,20 +103,13 @@ impl ExitWatch {
 
     /// Returns the status of the ended process. Before Linux 6.15, it is lost once the parent has reaped the process.
     pub(super) fn status(&self) -> Option<ExitStatus> {
-        let before_reaping = self.zombie_status();
+        let before_reaping = ProcessStat::read(self.pid).and_then(|stat| stat.wait_status);
         let status = self.reaped_status().or(before_reaping)?;
         Some(if libc::WIFSIGNALED(status) {
             ExitStatus::Signal(libc::WTERMSIG(status))
         } else {
             ExitStatus::Code(libc::WEXITSTATUS(status))
         })
-    }
-
-    /// Reads field 52 of `stat`. The second field is the name, in parentheses.
-    fn zombie_status(&self) -> Option<i32> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).ok()?;
-        let (_, after_name) = stat.rsplit_once(')')?;
-        after_name.split_whitespace().nth(49)?.parse().ok()
     }
 
     fn reaped_status(&self) -> Option<i32> {

@@ -75,8 +75,7 @@ fn locate(program: &Path) -> Option<PathBuf> {
     if program.components().count() > 1 {
         return program.canonicalize().ok();
     }
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).find_map(|folder| folder.join(program).canonicalize().ok())
+    which::which(program).ok()?.canonicalize().ok()
 }
 
 fn newest_of_debian() -> Option<PathBuf> {

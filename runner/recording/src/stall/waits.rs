@@ -5,6 +5,7 @@
 //! waits are added up. The process that lost most counts, because it may have held up all the others.
 
 use super::Stalls;
+use crate::ProcessStat;
 use std::collections::BTreeMap;
 use std::fs::{self, read_to_string};
 use std::time::{Duration, Instant};
@@ -105,8 +106,7 @@ fn disk_wait() -> Option<Duration> {
 
 /// Returns whether a thread is in an uninterruptible sleep, as during disk I/O.
 fn is_blocked(thread: i32) -> bool {
-    let text = read_to_string(format!("/proc/{thread}/stat")).unwrap_or_default();
-    text.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('D'))
+    ProcessStat::read(thread).is_some_and(|stat| stat.state == 'D')
 }
 
 #[cfg(test)]

@@ -68,7 +68,6 @@ use protocol::{CreateProtocol, Protocol, ProtocolSettings};
 use records::values::exit::Failure;
 use records::values::secrets::excerpt;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -348,7 +347,7 @@ impl DescribedSystem {
         let values = self.lifecycle.file_values();
         let mut programs = commands.filter_map(|command| command.program(&values));
         let Some(program) =
-            programs.find(|program| !program.contains('{') && !is_executable(program))
+            programs.find(|program| !program.contains('{') && which::which(program).is_err())
         else {
             return Ok(());
         };
@@ -366,7 +365,7 @@ impl DescribedSystem {
     ) -> Result<Installation, Failure> {
         let system = &self.description.name;
         for (program, package) in &self.description.needs {
-            if !is_executable(program) {
+            if which::which(program).is_err() {
                 let missing =
                     format!("system `{system}` needs `{program}`, which is not on the PATH");
                 return Err(
@@ -568,20 +567,6 @@ pub fn default_workload(workloads: &[&'static str]) -> &'static str {
         Some(&first) if !workloads.contains(&"kv") => first,
         _ => "kv",
     }
-}
-
-/// Returns whether the program exists and is executable. A name without a folder is looked up on
-/// the PATH.
-fn is_executable(program: &str) -> bool {
-    let may_run = |path: &Path| {
-        let about = std::fs::metadata(path);
-        about.is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
-    };
-    if program.contains('/') {
-        return may_run(Path::new(program));
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| may_run(&folder.join(program)))
 }
 
 #[cfg(test)]

@@ -19,9 +19,8 @@ fn a_file_is_read_however_an_editor_saved_it() {
     let marked = format!("\u{feff}{windows}");
     let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let returns = text.replace('\n', "\r");
 
-    for bytes in [windows.into_bytes(), marked.into_bytes(), little, big, returns.into_bytes()] {
+    for bytes in [windows.into_bytes(), marked.into_bytes(), little, big] {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, &bytes).unwrap();
         let read = read(file.path().to_str().unwrap(), ClientKind::Program).unwrap();

@@ -3,9 +3,8 @@
 
 use super::*;
 use crate::MISMATCH;
-use crate::generator::random::Random;
 use crate::promise::tests::options;
-use history::{Header, Nanos, Order, Outcome, Process};
+use history::{Header, Nanos, Order, Outcome, Process, Random};
 use serde_json::from_str;
 
 /// One operation: key, start, end, function, argument as JSON, and `info`, `fail`, `mismatch` or the answer as JSON.

@@ -3,9 +3,8 @@
 
 use super::*;
 use crate::by_name;
-use crate::generator::random::Random;
 use crate::promise::tests::options;
-use history::{read_jsonl, write_counterexample};
+use history::{Random, read_jsonl, write_counterexample};
 use std::fmt::Write;
 
 /// An operation: (process, function, key, input, outcome, answer or error).

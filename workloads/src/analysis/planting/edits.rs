@@ -2,9 +2,8 @@
 
 use super::answers::AnswerPart;
 use crate::PlantedViolation;
-use crate::generator::random::Random;
 use crate::promise::{answer_and_end, precedes};
-use history::{History, Operation};
+use history::{History, Operation, Random};
 use serde_json::Value;
 
 /// How many earlier answers or operations to search for a match.

@@ -13,12 +13,11 @@ mod edits;
 
 use crate::analysis::judge::judge;
 use crate::builtin::register::models;
-use crate::generator::random::Random;
 use crate::promise::select;
 use crate::{JudgeOptions, Workload, alternatives, under_model};
 use checker::Verdict;
 use edits::{Edit, EditLocation};
-use history::{History, Outcome};
+use history::{History, Outcome, Random};
 
 /// How many violations to plant, if the history has enough sites.
 const PLANTED_VIOLATIONS: u64 = 100;

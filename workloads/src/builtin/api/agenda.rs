@@ -9,9 +9,8 @@ use super::object::{ObjectRecord, between};
 use super::offer::{self, SCRIPTED, UNTOUCHED};
 use super::tracker::{ObjectTracker, Progress};
 use crate::Invocation;
-use crate::generator::random::Random;
 use crate::promise::FINAL;
-use history::{Event, Header, Nanos, NodeId};
+use history::{Event, Header, Nanos, NodeId, Random};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

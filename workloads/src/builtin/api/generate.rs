@@ -3,8 +3,8 @@
 use super::offer::{
     self, CREATE, DROP, OFFER, ObjectKind, Offer, SCRIPTED, Script, Step, Template, is_rejected,
 };
-use crate::generator::random::Random;
 use crate::{Caller, Completion, Generator, Invocation};
+use history::Random;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU16;
 
@@ -136,7 +136,8 @@ fn draw_script(offer: &Offer, untried: &BTreeSet<(String, String)>, random: &mut
     let preferred = untried.iter().nth(random.below(2 * untried.len().max(1) as u64) as usize);
     let mut kinds = Vec::from_iter(&offer.0);
     kinds.retain(|(name, _)| preferred.is_none_or(|(kind, _)| kind == *name));
-    let (name, kind) = kinds[random.weighted(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
+    let (name, kind) =
+        kinds[random.weighted_index(kinds.iter().map(|(_, kind)| weight(kind.weight)))];
     let mut subset = draw_subset(kind, random);
 
     let bound = LENGTHS[random.below(LENGTHS.len() as u64) as usize];
@@ -148,7 +149,7 @@ fn draw_script(offer: &Offer, untried: &BTreeSet<(String, String)>, random: &mut
     let dropped_after = 1 + random.below(length * 3);
     for number in 1..=length {
         let weights = subset.iter().map(|(_, request)| weight(request.weight));
-        let (name, request) = subset[random.weighted(weights)];
+        let (name, request) = subset[random.weighted_index(weights)];
         templates.push((name, request));
         if let Some(drop) = &kind.drop
             && number == dropped_after

@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::Caller;
-use crate::generator::random::Random;
 use checker::Verdict::{Invalid, Unknown, Valid};
-use history::{Event, Kind, Nanos, Order, Process};
+use history::{Event, Kind, Nanos, Order, Process, Random};
 use std::collections::BTreeMap;
 
 const TICK: Duration = Duration::from_millis(50);

@@ -5,7 +5,8 @@
 
 use super::operation::is_lease_id;
 use crate::generator::keys::ActiveKeys;
-use crate::generator::random::{Random, WorkerStreams};
+use crate::generator::random::WorkerStreams;
+use history::Random;
 use crate::{Caller, Completion, Generator, Invocation, Settings};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -62,7 +63,7 @@ impl LockClient {
         let weights = mix
             .iter()
             .map(|(f, weight)| if excluded.iter().any(|name| name == f) { 0 } else { *weight });
-        let (f, _) = mix[random.weighted(weights)];
+        let (f, _) = mix[random.weighted_index(weights)];
         (f, lock.as_ref())
     }
 

@@ -5,9 +5,9 @@
 //! itself.
 
 use super::step::{Row, Statement};
-use crate::generator::random::{Random, WorkerStreams};
+use crate::generator::random::WorkerStreams;
 use crate::{Caller, Completion, Generator, Invocation, Settings};
-use history::NodeId;
+use history::{Random, NodeId};
 
 const BLOCK_ROWS: Row = 20;
 const FINAL_READ_ROWS: Row = 1000;

@@ -3,9 +3,9 @@
 //! Keys are numbers, and every written value is unique. Most keys are replaced after a few writes, because databases
 //! often go wrong around rows that were just inserted.
 
-use crate::generator::random::{Random, WorkerStreams};
+use crate::generator::random::WorkerStreams;
 use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings, WeightFactors};
-use history::NodeId;
+use history::{Random, NodeId};
 use serde_json::{Value, json};
 
 /// The first key of the work phase. Lower keys are reserved for the recovery phase, one per node.

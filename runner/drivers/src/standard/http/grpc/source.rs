@@ -18,10 +18,8 @@ const EDITION_LIMIT: &str = "an edition is read only as far as proto3 can say th
 pub(super) fn read(name: &str, path: &Path) -> Result<FileDescriptorProto, Error> {
     let unreadable = |why: String| Error::new(format!("cannot read {}: {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-    let bytes = history::to_plain(&bytes).map_err(|error| unreadable(error.to_string()))?;
-    // Comments may have any encoding, and protox refuses a byte order mark.
-    let text = String::from_utf8_lossy(&bytes);
-    parse(name, text.trim_start_matches('\u{feff}'))
+    // Comments may have any encoding, and a name with a replacement character is refused.
+    parse(name, &history::decode_lossy(&bytes))
 }
 
 fn parse(name: &str, text: &str) -> Result<FileDescriptorProto, Error> {
