@@ -1,6 +1,12 @@
 //! The `harness` program. Its commands are in the library, in `commands`.
 
+use reader::commands::Allocator;
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
 fn main() -> std::process::ExitCode {
+    Allocator::limit_arenas();
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     use_built_in_name_services();
     #[cfg(target_os = "linux")]

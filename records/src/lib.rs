@@ -52,8 +52,8 @@ pub use folder::writing::{
     replace_file, start_file, write_json, write_json_unmasked, write_text, write_unmasked,
 };
 pub use folder::{
-    NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
-    shared_folder,
+    NODE_ASSERTIONS, check_latest, confine, node_assertions, node_ring, node_work_folder,
+    point_latest, shared_folder,
 };
 pub use folder::{ResultsError, RunFolder, about, list_runs};
 pub use logs::fatal_error;

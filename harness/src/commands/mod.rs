@@ -67,7 +67,7 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
     match cli.command {
         Command::Run(args) => run::execute(&args),
         Command::Init(args) => scaffold::execute(&args),
-        Command::Check(args) => check::execute(&args, load(&args.model)?),
+        Command::Check(args) => check::execute(&args, load(&args.history.model)?),
         Command::List(args) => list::execute(&args),
         Command::Shrink(args) => shrink::execute(&args),
         Command::Retest(args) => retest::execute(&args),
@@ -76,7 +76,7 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
         Command::Hunt(args) => hunt::execute(&args),
         #[cfg(feature = "reference")]
         Command::Simulate(args) => simulate::execute(&args),
-        Command::Report(args) => report::execute(&args, load(&args.model)?),
+        Command::Report(args) => report::execute(&args, load(&args.history.model)?),
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),

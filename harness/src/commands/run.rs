@@ -6,10 +6,13 @@ use crate::exact;
 use crate::runs::{first_plan, run_series, run_single};
 use crate::scaffold;
 use reader::commands::latest;
+use reader::output::report::markup::is_document;
 use reader::output::terminal;
-use records::moments;
 use records::values::exit::{Exit, Failure};
+use records::{ResultsError, check_latest, moments};
 use runner::plans::Plan;
+use serde_json::Value;
+use std::path::Path;
 
 /// Executes the runs that `args` describes and prints their results.
 ///
@@ -29,6 +32,11 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     if args.jobs > 1 && !args.is_series() {
         return Err(Failure::usage("`--jobs` needs a series of runs")
             .hint("add `--count N` or `--until-failure`"));
+    }
+
+    check_latest(&args.results)?;
+    if args.is_series() {
+        check_series_files(&args.results)?;
     }
 
     let first =
@@ -56,6 +64,23 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     }
 }
 
+/// Refuses a folder in which a series would replace files that no series has written.
+fn check_series_files(results: &Path) -> Result<(), ResultsError> {
+    let check = |name: &str, is_own: fn(&str) -> bool| {
+        let path = results.join(name);
+        let Ok(about) = path.symlink_metadata() else { return Ok(()) };
+        if about.is_file() && std::fs::read_to_string(&path).is_ok_and(|text| is_own(&text)) {
+            return Ok(());
+        }
+        Err(ResultsError::Foreign(path))
+    };
+    check("series.html", is_document)?;
+    check("series.json", |text| {
+        let list = serde_json::from_str::<Value>(text).unwrap_or_default();
+        list["series"].is_u64() && list["runs"].is_array()
+    })
+}
+
 /// Refuses `--capture` for a run without a packet network.
 fn check_capture(plan: &Plan) -> Result<(), Failure> {
     let refuse =
@@ -72,4 +97,26 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
         return Err(refuse(&why).hint("leave it out: the report of a failure shows their messages"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::output::report::markup::document;
+
+    #[test]
+    fn a_series_replaces_only_the_files_of_a_series() {
+        let page = document("a series", maud::html! {}, None, "");
+        for (name, text, is_replaced) in [
+            ("series.html", page.as_str(), true),
+            ("series.html", "<!DOCTYPE html><html lang=\"en\">notes", false),
+            ("series.json", r#"{"series": 1, "runs": []}"#, true),
+            ("series.json", r#"{"series": [1, 2]}"#, false),
+            ("series.json", "notes", false),
+        ] {
+            let results = tempfile::tempdir().unwrap();
+            std::fs::write(results.path().join(name), text).unwrap();
+            assert_eq!(check_series_files(results.path()).is_ok(), is_replaced, "{text}");
+        }
+    }
 }

@@ -236,6 +236,7 @@ fn execute_in(
     let signals = signals.clone();
     let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock };
     let ended = runtime.block_on(run(setup));
+    folder.close_nodes();
 
     // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
     // leave no thread behind.

@@ -80,6 +80,7 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
             _ => {}
         }
     }
+    folder.close_nodes();
     Ok(())
 }
 

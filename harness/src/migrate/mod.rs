@@ -41,7 +41,7 @@ pub(crate) fn failure_rate<R: DeserializeOwned>(
 pub(crate) fn lowered_rate(run: &RunFolder) -> Option<(u32, u32)> {
     let document = judging::read_verdict(run)?;
     let mut warnings = document.checks.iter().flat_map(|check| &check.warnings);
-    warnings.find_map(|warning| records::released::lowered_rate(warning))
+    warnings.find_map(|warning| records::migrate::lowered_rate(warning))
 }
 
 /// Returns the names of the runs of a series of 0.8.0, which left only its page.

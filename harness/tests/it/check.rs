@@ -258,3 +258,22 @@ fn reading_stops_at_the_memory_limit() {
     let left = place.harness("check h.jsonl --memory 4MiB");
     assert!(left.code == 2 && left.stdout.contains("before the whole file was read"), "{left:?}");
 }
+
+#[test]
+fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
+    let place = Place::new();
+    let rows = (0..300_000).map(|row| format!("0,write,k,{row},{},{}\n", 2 * row, 2 * row + 1));
+    place.file("long.csv", "client,op,key,value,start,end\n".to_owned() + &String::from_iter(rows));
+    place.file("wide.edn", format!("{{:type :invoke :f :write :process 0 :value [{}]}}", "1 ".repeat(8 << 20)));
+
+    for (file, codes, why) in [
+        ("long.csv", &[2][..], "the check sees the limit coming"),
+        ("wide.edn", &[2, 255], "one operation may need all memory at once"),
+    ] {
+        let line = format!("ulimit -d 100000; exec \"$0\" check {file}");
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &line, env!("CARGO_BIN_EXE_harness")]).current_dir(place.directory.path());
+        let output = shell.output().unwrap();
+        assert!(output.status.code().is_some_and(|code| codes.contains(&code)), "{why}: {output:?}");
+    }
+}

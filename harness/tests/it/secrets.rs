@@ -11,7 +11,7 @@ about = "a store that repeats its secrets"
 nodes = 1
 durable = true
 ports.client = 8000
-start = ["python3", "{here}/store.py", "{data}", "{failure}", "{args}"]
+start = ["python3", "{here}/store.py", "{data}", "{failure}", "--api-token=sesame-start", "{args}"]
 setup = "env | grep sesame; test $HARNESS_TOKEN = sesame-typed"
 variables = { failure = "crash", token = "", word = "", api_key = "sesame-of-file" }
 environment.OWN_SECRET = "sesame-of-nodes"
@@ -109,6 +109,8 @@ fn no_secret_is_in_a_record_or_an_upload_of_any_kind_of_run() {
         kind(&place);
         // The node needs the secret in its configuration.
         assert_eq!(shell(&place, &format!("grep -rl {MARK} results --exclude store.conf")), "");
+        let readable = "find results/* -type d ! -perm -o+x -prune -o -name store.conf -print";
+        assert_eq!(shell(&place, readable), "", "no other user can reach that file");
         assert_eq!(shell(&place, "bash copy-masked.sh results upload"), "");
         assert_eq!(shell(&place, &format!("grep -rl {MARK} upload")), "");
         assert!(shell(&place, "grep -rl 'masked Authorization' upload").contains("nodes/n1/log"));

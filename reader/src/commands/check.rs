@@ -64,11 +64,11 @@ fn has_piped_input() -> bool {
     receiver.recv_timeout(Duration::from_millis(50)).unwrap_or(false)
 }
 
-fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
+fn check_options(args: &CheckArgs) -> CheckOptions {
     CheckOptions {
         certify: args.certificate.is_some(),
         prove: args.prove,
-        ..args.history.options(has_model)
+        ..args.history.options()
     }
 }
 
@@ -150,7 +150,7 @@ fn judge(
     args: &CheckArgs,
     model: Option<&'static ExternalModel>,
 ) -> Result<(CheckOutput, summary::Context), Failure> {
-    let options = check_options(args, model.is_some());
+    let options = check_options(args);
     let path = judging::locate(path)?;
     tracing::debug!(?options, "judging {}", path.display());
     let progress = Progress::start(args.output.quiet, busy("Reading", judging::input_name(&path)));

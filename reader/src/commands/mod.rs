@@ -19,6 +19,7 @@ use cli::{CheckArgs, HelpArgs, ReportArgs};
 use help::Manual;
 use records::plan::model;
 use records::values::exit::{Exit, Failure};
+pub use records::values::memory::Allocator;
 use std::panic::UnwindSafe;
 use std::path::{Path, PathBuf};
 use workloads::ExternalModel;
@@ -109,8 +110,8 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
     }
     let load = |path: &Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
-        Command::Check(args) => check::execute(&args, load(&args.model)?),
-        Command::Report(args) => report::execute(&args, load(&args.model)?),
+        Command::Check(args) => check::execute(&args, load(&args.history.model)?),
+        Command::Report(args) => report::execute(&args, load(&args.history.model)?),
         Command::Logs(args) => logs::execute(&args),
         Command::Help(args) => manual.show(Cli::command(), &args),
     }

@@ -146,7 +146,7 @@ fn load(
     args: &ReportArgs,
     model: Option<&'static ExternalModel>,
 ) -> Result<Inputs, Failure> {
-    let options = args.history.options(model.is_some());
+    let options = args.history.options();
     if !path.is_dir() {
         return Inputs::judge_file(path, &options, model);
     }

@@ -45,6 +45,9 @@ pub enum ResultsError {
     /// The path is not a run folder.
     #[error("{} is not a run folder: it has neither plan.json nor history.jsonl", .0.display())]
     NotARun(PathBuf),
+    /// A file of the user has a name that the harness needs.
+    #[error("{} was not written by the harness, which would replace it", .0.display())]
+    Foreign(PathBuf),
 }
 
 impl ResultsError {
@@ -55,7 +58,11 @@ impl ResultsError {
 
 impl From<ResultsError> for Failure {
     fn from(error: ResultsError) -> Self {
-        Self::environment(error.to_string())
+        match error {
+            ResultsError::Foreign(_) => Self::usage(error.to_string())
+                .hint("move it away, or name another folder with `--results DIR`"),
+            _ => Self::environment(error.to_string()),
+        }
     }
 }
 
@@ -72,6 +79,7 @@ impl RunFolder {
         workload: &str,
         seed: Seed,
     ) -> Result<Self, ResultsError> {
+        check_latest(results)?;
         fs::create_dir_all(results).map_err(ResultsError::io("create", results))?;
         let name = format!("{stamp}-{workload}-{seed}");
         let mut attempt = 1;
@@ -409,7 +417,26 @@ impl RunFolder {
     /// When the folders cannot be created.
     pub fn create_node(&self, node: NodeId) -> Result<(), ResultsError> {
         let data = self.node_data(node);
-        fs::create_dir_all(&data).map_err(ResultsError::io("create", &data))
+        fs::create_dir_all(&data).map_err(ResultsError::io("create", &data))?;
+        confine(&data).close_to_others();
+        Ok(())
+    }
+
+    /// Closes everything of the nodes to other users, except the logs, which are masked, and the counters of seeded bugs.
+    ///
+    /// The folders are created that way, but a node may have opened them, or put files beside them.
+    pub fn close_nodes(&self) {
+        let entries = |folder: &Path| {
+            fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+        };
+        let shared = shared_folder(&self.node_data(NodeId(1)));
+        confine(&shared).close_to_others();
+        for node in entries(&self.root.join("nodes")).filter(|node| *node != shared) {
+            let public = ["log", "log.times", "marks"].map(|name| node.join(name));
+            for path in entries(&node).filter(|path| !public.contains(path)) {
+                confine(&path).close_to_others();
+            }
+        }
     }
 
     /// Removes the data directories of `nodes` nodes. They are only useful if a run is not valid.
@@ -439,8 +466,32 @@ pub fn confine(path: &Path) -> Confined {
     Confined::new(path, names_below_nodes.map_or(1, |below| below + 2))
 }
 
+/// Fails unless `latest` is absent, or a link to a run or a night beside it. That folder may be gone, or still empty.
+pub fn check_latest(results: &Path) -> Result<(), ResultsError> {
+    // The first file of a folder may still have the ending `.partial`.
+    const RECORDS: [&str; 4] = ["plan.json", "verdict.json", "history.jsonl", "journal.jsonl"];
+    let latest = results.join("latest");
+    let is_record = |entry: &fs::DirEntry| {
+        RECORDS.iter().any(|name| entry.file_name().to_string_lossy().starts_with(name))
+    };
+    let is_own = match fs::read_link(&latest) {
+        Ok(target) if target.components().count() > 1 => false,
+        Ok(target) => match fs::read_dir(results.join(target)) {
+            Ok(entries) => {
+                let entries = Vec::from_iter(entries.flatten());
+                entries.is_empty() || entries.iter().any(is_record)
+            }
+            Err(error) => error.kind() != io::ErrorKind::NotADirectory,
+        },
+        // This error means that the entry is no link.
+        Err(error) => error.kind() != io::ErrorKind::InvalidInput,
+    };
+    if is_own { Ok(()) } else { Err(ResultsError::Foreign(latest)) }
+}
+
 /// Replaces the link `latest` atomically, so that a reader always finds it.
 pub fn point_latest(results: &Path, name: &str) -> Result<(), ResultsError> {
+    check_latest(results)?;
     let latest = results.join("latest");
     let fresh = Confined::entry(&results.join(format!(".latest-{name}")));
     let linked = std::os::unix::fs::symlink(name, fresh.path());

@@ -1,9 +1,12 @@
 //! Tests how run folders are created, found and filled.
 
-use super::{RunFolder, list_runs};
+use super::{ResultsError, RunFolder, list_runs, point_latest};
 use crate::values::secrets::finder::Finder;
 use crate::values::seed::Seed;
 use crate::{JsonLines, write_json};
+use history::NodeId;
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
 
 #[test]
 fn two_runs_of_one_second_get_two_folders() {
@@ -36,6 +39,60 @@ fn a_writer_masks_without_being_told_the_secrets() {
     write_json(&paths[0], &"k6-heron").unwrap();
     JsonLines::create(&paths[1], &1).unwrap().append(&"k6-heron");
     for path in paths {
-        assert!(std::fs::read_to_string(path).unwrap().contains("[masked TOKEN]"));
+        assert!(fs::read_to_string(path).unwrap().contains("[masked TOKEN]"));
+    }
+}
+
+#[test]
+fn latest_is_replaced_only_if_the_harness_wrote_it() {
+    for (target, is_replaced, why) in [
+        (Some("run"), true, "it leads to a run"),
+        (Some("gone"), true, "its run was deleted"),
+        (Some("build"), false, "it leads to a folder of the user"),
+        (Some("notes"), false, "it leads to a file of the user"),
+        (Some("../elsewhere"), false, "the harness links only to folders beside it"),
+        (None, false, "it is a file"),
+    ] {
+        let results = tempfile::tempdir().unwrap();
+        for file in ["run/plan.json", "build/server", "notes"].map(|name| results.path().join(name))
+        {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+        let latest = results.path().join("latest");
+        target
+            .map_or_else(|| fs::write(&latest, "notes"), |target| symlink(target, &latest))
+            .unwrap();
+
+        let is_refused =
+            matches!(point_latest(results.path(), "new"), Err(ResultsError::Foreign(_)));
+        assert_eq!(is_refused, !is_replaced, "{why}");
+        assert_eq!(
+            fs::read_link(&latest).is_ok_and(|to| to.ends_with("new")),
+            is_replaced,
+            "{why}"
+        );
+    }
+}
+
+#[test]
+fn only_the_masked_files_of_a_node_stay_open_to_other_users() {
+    let top = tempfile::tempdir().unwrap();
+    let folder = RunFolder::at(top.path());
+    let node = folder.node(NodeId(1));
+    let mode = |name: &str| fs::metadata(node.join(name)).unwrap().permissions().mode() & 0o777;
+    folder.create_node(NodeId(1)).unwrap();
+    assert_eq!(mode("data"), 0o700);
+
+    for name in ["log", "log.times", "data.conf", "../../outside"] {
+        fs::write(node.join(name), "").unwrap();
+        fs::set_permissions(node.join(name), PermissionsExt::from_mode(0o644)).unwrap();
+    }
+    symlink("../../outside", node.join("link")).unwrap();
+    folder.close_nodes();
+    for (name, expected) in
+        [("log", 0o644), ("log.times", 0o644), ("data.conf", 0o600), ("link", 0o644)]
+    {
+        assert_eq!(mode(name), expected, "{name}");
     }
 }

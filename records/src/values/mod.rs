@@ -1,4 +1,5 @@
-//! Small values that all other parts use: verdicts, exit codes and failures, seeds, durations and text.
+//! Small values that all other parts use: verdicts, exit codes and failures, seeds, durations, text and
+//! the limits on memory.
 //!
 //! Nothing here knows what a run is.
 
@@ -8,6 +9,7 @@ pub mod exit;
 pub mod exit_status;
 pub mod hash;
 pub mod histogram;
+pub mod memory;
 pub mod secrets;
 pub mod seed;
 pub mod settings_file;

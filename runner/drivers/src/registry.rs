@@ -5,7 +5,8 @@ use crate::maelstrom::Maelstrom;
 use crate::standard;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
-use records::values::secrets::arguments;
+use records::values::secrets::finder::Finder;
+use records::values::secrets::{Secrets, arguments};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::LazyLock;
 use systems::described::protocol::CreateProtocol;
@@ -64,6 +65,12 @@ pub fn catalog() -> Catalog {
 /// Creates the selected system. This reads its file, and calls Docker for a compose file.
 pub fn load(selection: &Selection, client: ClientKind) -> Result<SharedSystem, Failure> {
     arguments::find(&selection.arguments).make_known();
+    let mut finder = Finder::new(&[]);
+    let mut words = selection.arguments.clone();
+    words.extend(selection.program.iter().map(|program| program.display().to_string()));
+    finder.add_named_files(&words, &[".".into()]);
+    Secrets::new(finder.finish()).make_known();
+
     let name = selection.name.as_str();
     let system = if compose::starts_containers(name) {
         compose::create_with(&compose::Programs::default(), selection, client, catalog())?

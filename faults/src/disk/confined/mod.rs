@@ -135,6 +135,27 @@ impl Confined {
         self.open(OFlag::O_RDONLY | OFlag::O_NONBLOCK)
     }
 
+    /// Like [`Self::create_folder`], and [closes](Self::close_to_others) the last folder to other users.
+    ///
+    /// # Errors
+    /// If something else has the name of a folder.
+    pub fn create_private_folder(&self) -> Result<File> {
+        self.create_folder().inspect(|_| self.close_to_others())
+    }
+
+    /// Takes all rights to a file or folder from everybody but its owner.
+    ///
+    /// A link stays as it is, and so does an entry on a file system without modes.
+    pub fn close_to_others(&self) {
+        if let Ok(entry) = self.open(LOOK)
+            && let Ok(about) = entry.metadata()
+            && (about.is_dir() || about.is_file() && about.nlink() == 1)
+        {
+            let itself = format!("/proc/self/fd/{}", entry.as_raw_fd());
+            let _ = fs::set_permissions(itself, Permissions::from_mode(about.mode() & 0o700));
+        }
+    }
+
     /// Creates an empty file. An old file is unlinked and not truncated, because it may have other names.
     ///
     /// # Errors

@@ -1,7 +1,8 @@
-//! Keeps the last few images, and copies of code that has failed. Both may hold private files, so only their owner can
-//! read them.
+//! Keeps the last few images, and copies of code that has failed. The cache outlives a project, so it gets no private
+//! file.
 
 use super::Image;
+use crate::exact::channel::memory_file;
 use crate::exact::record::digest;
 use faults::disk::Confined;
 use records::values::exit::Failure;
@@ -99,8 +100,17 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     Ok(entry)
 }
 
-/// Returns the archive of an image, which is written unless the cache has it.
+/// Returns the archive of an image, which is written unless the cache has it. One with a private file stays in memory.
 pub(in super::super) fn store(image: Image, progress: impl Fn(u64, u64)) -> Result<File, Failure> {
+    if image.has_private_file() {
+        let written = memory_file().and_then(|file| {
+            image.write(&mut BufWriter::new(&file), progress)?;
+            Ok(file)
+        });
+        return written
+            .map_err(|error| Failure::environment(format!("cannot write the image: {error}")));
+    }
+
     let hint = "set `XDG_CACHE_HOME` to a folder with room for it";
     let folder = IMAGES
         .folder()

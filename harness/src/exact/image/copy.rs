@@ -5,6 +5,9 @@
 //! A server may also read files that nothing names. Without them it may fail more often than it did, so the copy must
 //! notice that. It cannot link to those files, because old code must not write into the real checkout. Instead it has a
 //! *placeholder* for each entry that it leaves out: a link to nothing, whose time of access shows if it was followed.
+//!
+//! The cache outlives the checkout, so it gets no private file. The copy has a *stand-in* for such a file: a link to the
+//! real one, which is hashed like the file itself. So the copy is only used while the real file is unchanged.
 
 use super::cache::{self, CODE};
 use super::tested::TestedFiles;
@@ -15,6 +18,7 @@ use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 use records::RunFolder;
+use records::values::secrets::files::{is_module, is_private};
 use std::ffi::OsStr;
 use std::fs::{self, Metadata, Permissions};
 use std::io::{self, Write};
@@ -29,6 +33,9 @@ const MAX_BYTES: usize = 512 << 20;
 const MAX_PLACEHOLDERS: usize = 4_096;
 /// The target of a placeholder. Nothing can be read or created there.
 const NOWHERE: &str = "/dev/null/not-copied";
+/// The times of modification that tell these links from the user's own, in seconds since 1970.
+const PLACEHOLDER_TIME: i64 = 0;
+const STAND_IN_TIME: i64 = 2;
 
 /// The place of one version of the files in the cache.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -67,7 +74,7 @@ impl CodeCopy {
     pub(crate) fn reset_placeholders(&self) {
         for (path, _) in self.placeholders() {
             // A placeholder that stays marked only keeps the copy from being used.
-            let _ = mark_unused(&self.root.join(path));
+            let _ = mark(&self.root.join(path), PLACEHOLDER_TIME);
         }
     }
 
@@ -76,10 +83,13 @@ impl CodeCopy {
         let entries = Confined::entry(&self.root).walk().unwrap_or_default().into_iter();
         let entries = entries.filter_map(|(path, about)| Some((path, about.ok()?)));
         // Reading a link would change its time of access too, so a placeholder is known by its time of modification.
-        entries.filter(|(_, about)| about.is_symlink() && about.mtime() == 0).collect()
+        entries
+            .filter(|(_, about)| about.is_symlink() && about.mtime() == PLACEHOLDER_TIME)
+            .collect()
     }
 
-    /// Copies those of the `files` that are in the checkout, unless there are none or they are too large.
+    /// Copies those of the `files` that are in the checkout, unless there are none, they are too large, or a program
+    /// among them is private.
     ///
     /// Nothing is synced, because a copy is only used if it still has the hash of its version.
     pub(crate) fn write(&self, files: &TestedFiles) -> io::Result<()> {
@@ -92,6 +102,15 @@ impl CodeCopy {
             return Ok(());
         }
 
+        let (private, entries): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(|(path, entry)| {
+                entry.mode & libc::S_IFMT == libc::S_IFREG && is_private(path, checkout)
+            });
+        // Behind a link, a program would find the modules and libraries of the real checkout, which may have the fix.
+        if private.iter().any(|(path, entry)| entry.mode & 0o111 != 0 || is_module(path)) {
+            return Ok(());
+        }
+
         CODE.insert(&self.root, |partial| {
             let place = |path: &Path| partial.join(relative(path));
             place(&self.directory).create_folder()?;
@@ -100,6 +119,11 @@ impl CodeCopy {
                 place(&git_root.join(".git")).create_folder()?;
             }
             entries.iter().try_for_each(|(path, entry)| write_entry(&place(path), entry))?;
+            for (real, _) in private {
+                let stand_in = place(real).path();
+                symlink(real, &stand_in)?;
+                mark(&stand_in, STAND_IN_TIME)?;
+            }
 
             let folders =
                 entries.iter().filter(|(_, entry)| entry.mode & libc::S_IFMT == libc::S_IFDIR);
@@ -140,12 +164,67 @@ fn add_placeholders(real: &Path, copied: &Path) -> io::Result<()> {
         }
 
         symlink(NOWHERE, &placeholder)?;
-        mark_unused(&placeholder)?;
+        mark(&placeholder, PLACEHOLDER_TIME)?;
     }
     Ok(())
 }
 
-fn mark_unused(placeholder: &Path) -> nix::Result<()> {
+/// Gives a link this time of modification, and marks it as never followed.
+fn mark(link: &Path, seconds: i64) -> nix::Result<()> {
     let never = TimeSpec::new(0, 0);
-    utimensat(AT_FDCWD, placeholder, &never, &never, UtimensatFlags::NoFollowSymlink)
+    let modified = TimeSpec::new(seconds, 0);
+    utimensat(AT_FDCWD, link, &never, &modified, UtimensatFlags::NoFollowSymlink)
+}
+
+/// Returns whether an entry of a copy stands in for a private file.
+pub(super) fn is_stand_in(about: &Metadata) -> bool {
+    about.is_symlink() && about.mtime() == STAND_IN_TIME
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::needs::Needs;
+    use super::*;
+
+    fn files_in(directory: &Path) -> TestedFiles {
+        let mut needs = Needs::new(directory.to_owned());
+        needs.add_system_file(&directory.join("my.toml")).unwrap();
+        TestedFiles { needs, versions: [].into() }
+    }
+
+    #[test]
+    fn a_private_file_is_not_copied_and_still_counts_for_the_version() {
+        let [top, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let project = top.path().canonicalize().unwrap();
+        let write = |name: &str, text: &str, mode| {
+            fs::write(project.join(name), text).unwrap();
+            fs::set_permissions(project.join(name), Permissions::from_mode(mode)).unwrap();
+        };
+        let write_copy = || {
+            let mut files = files_in(&project);
+            let version = files.version();
+            let copy = CodeCopy::in_folder(cache.path(), &version, &project);
+            copy.write(&files).unwrap();
+            (copy.directory(), version)
+        };
+        fs::create_dir(project.join("conf")).unwrap();
+        write("my.toml", "start = ['{here}/node.rb', '{here}/conf']", 0o644);
+        write("node.rb", "open('.env')", 0o644);
+        assert!(!files_in(&project).needs.image.has_private_file());
+        write(".env", "MODE=closed", 0o600);
+        write("conf/db.conf", "password = wolf", 0o644);
+        assert!(files_in(&project).needs.image.has_private_file());
+
+        let (copied, old) = write_copy();
+        let copied = copied.unwrap();
+        for (name, is_private) in [("node.rb", false), (".env", true), ("conf/db.conf", true)] {
+            assert_eq!(copied.join(name).is_symlink(), is_private, "{name}");
+        }
+        assert_eq!(files_in(&copied).version(), old, "the copy reads the real files");
+        write(".env", "MODE=other", 0o600);
+        assert_ne!(files_in(&copied).version(), old, "the copy is no longer the old code");
+
+        write("node.rb", "open('.env')", 0o600);
+        assert_eq!(write_copy().0, None, "a linked program would load the real checkout's modules");
+    }
 }

@@ -15,6 +15,7 @@ use super::kernel::Kernel;
 use super::record::{Digests, digest};
 use records::RunFolder;
 use records::values::exit::Failure;
+use records::values::secrets::files::{is_module, is_private};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -68,9 +69,12 @@ impl Entry {
         Self { mode: libc::S_IFREG | permissions, content: Arc::new(content), summary }
     }
 
-    /// Reads an entry of the host without following it.
+    /// Reads an entry of the host without following it, unless it stands in for a private file.
     fn read(path: &Path) -> io::Result<Self> {
-        let about = fs::symlink_metadata(path)?;
+        let mut about = fs::symlink_metadata(path)?;
+        if copy::is_stand_in(&about) {
+            about = fs::metadata(path)?;
+        }
         if about.is_symlink() {
             let target = fs::read_link(path)?;
             let summary = format!("link to {}", target.display());
@@ -227,6 +231,19 @@ impl Image {
             };
         }
         Ok(())
+    }
+
+    fn has_private_file(&self) -> bool {
+        let directory = std::env::current_dir().unwrap_or_default();
+        self.entries.iter().any(|(path, entry)| {
+            let is_own = path.starts_with(&directory);
+            let project = if is_own { &directory } else { path.parent().unwrap_or(path) };
+            // An installation has thousands of modules, and their examples look like secrets.
+            let is_installed_module = !is_own && is_module(path);
+            entry.mode & libc::S_IFMT == libc::S_IFREG
+                && !is_installed_module
+                && is_private(path, project)
+        })
     }
 
     /// Writes the archive in the format `newc` of cpio. `progress` gets the written and the total number of bytes.

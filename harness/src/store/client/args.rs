@@ -104,7 +104,7 @@ pub(super) enum ClientCommand {
     },
     /// Copy the state to a file while clients go on writing; `harness help backups`
     Backup(BackupArgs),
-    /// Measure throughput and latency; overwrites keys that start with `bench/`
+    /// Measure throughput and latency; leaves up to 10,000 keys under a new prefix
     Bench(BenchArgs),
     /// Act as the client of a system file: perform the operations on standard input
     Answer,

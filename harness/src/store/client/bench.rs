@@ -2,7 +2,8 @@
 //!
 //! Each client has its own connection to the leader, and sends its next operation when the last one is answered. Rounds
 //! alternate between the clusters, so that a change in the speed of the machine affects both. The table shows the round
-//! with the median throughput. Only successful operations count.
+//! with the median throughput. Only successful operations count. The keys have a random prefix, so that no key of the user
+//! is overwritten.
 
 use super::args::BenchArgs;
 use super::endpoints::Endpoints;
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 use reader::output::terminal::{to_stderr, to_stdout};
 use records::values::exit::{Exit, Failure};
 use records::values::histogram::Histogram;
+use records::values::seed::Seed;
 use runner::systems::Role;
 use serde_json::json;
 use std::sync::Arc;
@@ -43,8 +45,14 @@ const OPERATIONS: [(&str, BenchOperation); 3] = [
 
 impl BenchOperation {
     /// Performs the operation, and returns whether it succeeded. `number` chooses its keys, and is the value to write.
-    async fn perform(self, client: &mut dyn KvClient, number: u64, timeout: Duration) -> bool {
-        let key = |offset| format!("bench/{}", (number + offset) % KEYS);
+    async fn perform(
+        self,
+        client: &mut dyn KvClient,
+        prefix: &str,
+        number: u64,
+        timeout: Duration,
+    ) -> bool {
+        let key = |offset| format!("{prefix}{}", (number + offset) % KEYS);
         let operation = match self {
             Self::Write => KvOperation::Write { key: key(0), value: number.cast_signed() },
             Self::Read => KvOperation::Read { key: key(0) },
@@ -54,7 +62,7 @@ impl BenchOperation {
                     vec![StoreStep::Read(key(0)), StoreStep::Read(key(1)), write(0), write(1)];
                 let store = client.store(timeout).expect("the system is a store");
                 // The benchmark never writes this key, so the guard holds.
-                let guards = vec![Guard::Absent("bench/absent".to_owned())];
+                let guards = vec![Guard::Absent(format!("{prefix}absent"))];
                 return matches!(store.transact(guards, steps).await, Ok(Some(_)));
             }
         };
@@ -72,18 +80,20 @@ struct BenchRound {
 /// A cluster with its connected clients.
 struct BenchTarget {
     leader: Endpoints,
+    /// How the keys begin.
+    prefix: String,
     clients: Vec<Box<dyn KvClient>>,
 }
 
 impl BenchTarget {
     /// Finds the leader, and connects this many clients to it.
-    async fn connect(endpoints: &Endpoints, clients: u16) -> Result<Self, Failure> {
+    async fn connect(endpoints: &Endpoints, clients: u16, prefix: &str) -> Result<Self, Failure> {
         for address in &endpoints.addresses {
             let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await;
             if status.is_ok_and(|status| status.role == Role::Leader) {
                 let leader = Endpoints { addresses: vec![*address], ..endpoints.clone() };
-                let mut target =
-                    Self { clients: (0..clients).map(|_| leader.client()).collect(), leader };
+                let clients = (0..clients).map(|_| leader.client()).collect();
+                let mut target = Self { leader, prefix: prefix.to_owned(), clients };
                 // Warm up: each client writes once to open its connection and its session.
                 target.round(BenchOperation::Write, Duration::ZERO).await?;
                 return Ok(target);
@@ -106,11 +116,12 @@ impl BenchTarget {
         // The clients start two keys apart. A transaction uses two neighbouring keys.
         for (mut number, mut client) in (0..).step_by(2).zip(self.clients.drain(..)) {
             let shared = Arc::clone(&shared);
+            let prefix = self.prefix.clone();
             tasks.spawn(async move {
                 loop {
                     number += KEY_STEP;
                     let sent = Instant::now();
-                    let is_ok = operation.perform(client.as_mut(), number, timeout).await;
+                    let is_ok = operation.perform(client.as_mut(), &prefix, number, timeout).await;
                     let mut round = shared.lock();
                     match is_ok {
                         true => round.latencies.add(sent.elapsed()),
@@ -140,15 +151,18 @@ pub(super) async fn compare(
     args: BenchArgs,
 ) -> Result<Exit, Failure> {
     let BenchArgs { etcd, clients, time } = args;
+    let seed =
+        Seed::draw().map_err(|e| Failure::environment(format!("cannot choose the keys: {e}")))?;
+    let prefix = format!("bench-{seed}/");
     to_stderr(&format!(
-        "{clients} clients, {ROUNDS} rounds of {} for each row\n",
+        "{clients} clients, {ROUNDS} rounds of {} for each row, on the keys {prefix}N\n",
         records::values::duration::text(time)
     ));
 
-    let mut targets = vec![BenchTarget::connect(endpoints, clients).await?];
+    let mut targets = vec![BenchTarget::connect(endpoints, clients, &prefix).await?];
     if !etcd.is_empty() {
         let etcd = Endpoints::new("etcd", etcd, endpoints.timeout)?;
-        targets.push(BenchTarget::connect(&etcd, clients).await?);
+        targets.push(BenchTarget::connect(&etcd, clients, &prefix).await?);
     }
 
     if !printer.is_json {

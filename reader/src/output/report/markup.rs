@@ -43,6 +43,12 @@ pub fn document(title: &str, body: Markup, data: Option<Value>, script: &str) ->
     document.0 + "\n"
 }
 
+/// Returns whether a text is a page that [`document`] has made.
+pub fn is_document(text: &str) -> bool {
+    let empty = document("", html! {}, None, "");
+    empty.split_once(SECURITY_POLICY).is_some_and(|(start, _)| text.starts_with(start))
+}
+
 /// Returns the symbol of a verdict, so that colour is not the only cue.
 pub fn sign(verdict: Verdict) -> char {
     match verdict {

@@ -1,4 +1,6 @@
-//! Computes how much memory a search may use, so that the whole process stays within `--memory`.
+//! Computes how much memory a search may use, so that the whole process stays within `--memory` and its own limits.
+
+use records::values::memory::allowed_bytes;
 
 /// The minimum memory for a search, unless the limit itself is smaller. The loaded history may already exceed the
 /// limit, and a search without memory cannot decide anything.
@@ -7,7 +9,8 @@ const MIN_SEARCH_BYTES: u64 = 64 << 20;
 /// Returns how many bytes of `limit` this process has not used yet, but at least
 /// [`MIN_SEARCH_BYTES`] if `limit` allows it.
 pub(super) fn remaining(limit: u64) -> u64 {
-    remaining_after(limit, resident().unwrap_or(0))
+    let used = resident().unwrap_or(0);
+    remaining_after(limit, used).min(allowed_bytes().saturating_sub(used))
 }
 
 fn remaining_after(limit: u64, used: u64) -> u64 {
@@ -16,6 +19,7 @@ fn remaining_after(limit: u64, used: u64) -> u64 {
 
 /// Returns whether this process needs more than `limit` bytes.
 pub(super) fn exceeds(limit: u64) -> bool {
+    let limit = limit.min(allowed_bytes());
     let is_above = || resident().is_some_and(|used| used > limit);
     // The allocator may hold on to the memory of a history that was checked earlier. Release it, and measure again.
     #[cfg(target_env = "gnu")]
@@ -29,10 +33,7 @@ pub(super) fn exceeds(limit: u64) -> bool {
 /// Returns the resident size of this process in bytes, or `None` if the operating system does not report it.
 #[cfg(not(target_os = "macos"))]
 pub fn resident() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kibibytes << 10)
+    records::values::memory::status_bytes("VmRSS:")
 }
 
 /// Returns the resident size of this process in bytes, or `None` if the operating system does not report it.

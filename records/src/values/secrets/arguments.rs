@@ -14,7 +14,7 @@ pub const PREFIX: &str = "SECRET_";
 pub const UPGRADE_PREFIX: &str = "SECRET_NEW_";
 
 /// Returns the name and the value of each word. The value is the end of the word, and the name may be empty.
-fn settings(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn settings(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
     let previous_words = [""].into_iter().chain(words.iter().map(String::as_str));
     previous_words.zip(words).map(|(previous, word)| setting(previous, word))
 }

@@ -8,8 +8,8 @@ const DELIMITERS: [char; 3] = ['&', ';', ','];
 /// The words that precede the credentials in a header of HTTP.
 const SCHEMES: [&str; 4] = ["Bearer", "Basic", "Token", "ApiKey"];
 
-/// Returns the name and the value of each `name=value`, `--name value`, `"name": "value"` and `name: token` whose
-/// name is wanted.
+/// Returns the name and the value of each `name=value`, `--name value`, `"name": "value"`, `name: token` and
+/// `NAME 'value'` whose name is wanted.
 pub(super) fn settings(
     text: &str,
     is_wanted: fn(&str) -> bool,
@@ -37,7 +37,9 @@ fn setting<'a>(
         "=" => before.ends_with(' ') || !after.starts_with(' '),
         // A sentence may have a colon too.
         ":" => before.ends_with(QUOTES) || after.starts_with(' ') && is_token(value),
-        _ => name.starts_with('-') && !value.starts_with('-'),
+        _ if name.starts_with('-') => !value.starts_with('-'),
+        // SQL has `PASSWORD 'value'`.
+        _ => before.ends_with(name) && after.starts_with('\''),
     };
     is_setting.then_some((name.trim_start_matches('-'), value))
 }
@@ -63,4 +65,52 @@ fn first_value<'a>(text: &'a str, earlier: &str) -> &'a str {
 pub(super) fn credentials(value: &str) -> Option<&str> {
     let (first, rest) = value.split_once(' ')?;
     SCHEMES.iter().any(|scheme| scheme.eq_ignore_ascii_case(first)).then_some(rest)
+}
+
+/// Returns the name and the values of a line of a settings file: `name = value`, `name: value` or `name value`.
+pub(super) fn line_settings(line: &str) -> Vec<(&str, &str)> {
+    let line = line.trim_start_matches([' ', '\t', '-', '<']);
+    let line = line.strip_prefix("export ").unwrap_or(line);
+    let after_name = line.trim_start_matches(|c: char| c.is_alphanumeric() || "-_.".contains(c));
+    let name = &line[..line.len() - after_name.len()];
+
+    let value = match after_name.trim_start().split_at_checked(1) {
+        Some(("=" | ":", value)) => value.trim_start(),
+        // XML has `<name>value</name>`.
+        Some((">", value)) => value.split('<').next().unwrap_or_default(),
+        // Without a sign, several words may be a sentence.
+        _ if after_name.starts_with([' ', '\t']) && !after_name.trim().contains(' ') => {
+            after_name.trim_start()
+        }
+        _ => return Vec::new(),
+    };
+    let without_comment = value.split(" #").next().unwrap_or_default().trim_end();
+    match value.chars().next() {
+        Some('"' | '\'') => vec![(name, first_value(value, ""))],
+        Some('[') => quoted(without_comment).map(|item| (name, item)).collect(),
+        _ => vec![(name, without_comment.trim_end_matches(DELIMITERS))],
+    }
+}
+
+/// Returns the texts in quotes within a line.
+pub(super) fn quoted(line: &str) -> impl Iterator<Item = &str> {
+    line.split(QUOTES).skip(1).step_by(2)
+}
+
+/// Returns the value, unless a shell or a template replaces it. Of `${NAME:-default}`, the default is returned.
+pub(super) fn literal(value: &str) -> Option<&str> {
+    if let Some(inner) = value.strip_prefix("${") {
+        let (_, default) = inner.split('}').next()?.split_once(":-")?;
+        return literal(default);
+    }
+    let rest = value.get(1..).unwrap_or_default();
+    let name = rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next()?;
+    let has_one_case = name == name.to_uppercase() || name == name.to_lowercase();
+    let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && has_one_case;
+    let is_replaced = match value.chars().next()? {
+        '$' => is_name || rest.starts_with('('),
+        '{' => is_name || rest.starts_with('{'),
+        first => first == '`',
+    };
+    (!is_replaced).then_some(value)
 }

@@ -3,7 +3,7 @@
 //! A file of variables also holds settings such as `3`, `true` or the name of a service. Masking those would make logs
 //! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
 
-use super::{Secret, Secrets, embedded, forms, is_token};
+use super::{Secret, Secrets, arguments, embedded, forms, is_token};
 use crate::plan::built_in;
 use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// Words that are in many logs, or that a check looks for. The names of the built-in systems count too.
 const ORDINARY: &str = "true false null none enabled disabled always never localhost http https unix tcp udp \
-    trace debug info warn warning error fatal panic panicked thread production development serializable \
+    required optional anonymous trace debug info warn warning error fatal panic panicked thread production development serializable \
     test user root admin password default guest simple scram-sha-256 leader follower redis mysql";
 /// Parts of names whose values are confidential.
 const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
@@ -22,7 +22,10 @@ const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
 /// Ends of names, without separators, that sound confidential but usually choose a column, a method or a label.
 const SETTING_ENDS: &str = "PARTITIONKEY SORTKEY SHARDKEY SHARDINGKEY PRIMARYKEY FOREIGNKEY RANGEKEY ROUTINGKEY \
     CLUSTERINGKEY ROWKEY INDEXKEY GROUPKEY CACHEKEY LOCKKEY LEADERKEY INITIALCLUSTERTOKEN TOKENIZER BYPASS \
-    ALGORITHM BACKEND ENCRYPTION FORMAT METHOD MODE NAME POLICY PROVIDER TYPE";
+    ALGORITHM BACKEND ENCRYPTION FORMAT METHOD MODE NAME POLICY PROVIDER TYPE \
+    AUTHENTICATION BYTES COUNT INTERVAL LENGTH LIFETIME LIMIT MS SECONDS SIZE STDIN TIMEOUT TTL";
+/// Ends of values that name the file of a secret.
+const FILE_ENDS: [&str; 7] = [".key", ".pem", ".crt", ".p12", ".jks", ".json", ".txt"];
 /// The length of the longest word in the value of such a setting.
 const SETTING_WORD_BYTES: usize = 12;
 /// The length from which a value without a telling name is taken for a key.
@@ -78,7 +81,10 @@ impl Finder {
             return false;
         }
         let is_existing_path = value.contains('/') && Path::new(value).exists();
-        if is_existing_path || is_common_setting(name, value) {
+        let is_file_name = FILE_ENDS.iter().any(|end| value.ends_with(end));
+        // The word after a flag such as `--no-password` is not its value.
+        let is_flag = name.starts_with("no-") || name.starts_with("skip-");
+        if is_existing_path || is_file_name || is_flag || is_common_setting(name, value) {
             return false;
         }
         is_password(name) || embedded::credentials(value).is_some() || !self.is_setting(value)
@@ -105,18 +111,38 @@ impl Finder {
         }
     }
 
+    /// Adds the secrets in the words of a command. A word may be a whole script for `sh`.
+    pub fn add_command(&mut self, words: &[String]) {
+        for (setting, value) in arguments::settings(words) {
+            // A word such as `PASSWORD=… server --fast` is a script, and has more than the value.
+            let is_script = value.contains(' ') && setting == setting.to_uppercase();
+            if !is_script {
+                self.add_setting("", setting, value);
+            }
+        }
+        words.iter().for_each(|word| self.add_embedded("", word));
+    }
+
     /// Adds the secrets within a value: the logins of URLs, and the settings that have confidential names.
+    ///
+    /// If `name` is empty, each secret is named after its setting.
     pub fn add_embedded(&mut self, name: &str, value: &str) {
         for word in value.split_whitespace() {
-            self.add_logins(name, word);
+            self.add_logins(if name.is_empty() { "password" } else { name }, word);
         }
         for (setting, value) in
             value.lines().flat_map(|line| embedded::settings(line, is_confidential))
         {
-            let is_key_of_store = setting.eq_ignore_ascii_case("key") && !is_long_token(value);
-            if !is_key_of_store && self.is_secret_variable(setting, value) {
-                self.add_encoded(name, value);
-            }
+            self.add_setting(name, setting, value);
+        }
+    }
+
+    /// Adds the value of a setting within a text, if it is a secret.
+    pub(super) fn add_setting(&mut self, name: &str, setting: &str, value: &str) {
+        let Some(value) = embedded::literal(value) else { return };
+        let is_key_of_store = setting.eq_ignore_ascii_case("key") && !is_long_token(value);
+        if !is_key_of_store && self.is_secret_variable(setting, value) {
+            self.add_encoded(if name.is_empty() { setting } else { name }, value);
         }
     }
 
@@ -127,7 +153,11 @@ impl Finder {
         let without_scheme = line.split_once("@tcp(").filter(|(login, _)| !login.contains("://"));
         for (login, _) in of_urls.chain(without_scheme) {
             match login.split_once(':') {
-                Some((_, password)) => self.add_encoded(name, password),
+                Some((_, password)) => {
+                    if let Some(password) = embedded::literal(password) {
+                        self.add_encoded(name, password);
+                    }
+                }
                 None if is_long_token(login) && !login.contains('/') => {
                     self.add_encoded(name, login)
                 }
@@ -149,7 +179,7 @@ impl Finder {
     }
 
     /// Adds a line unless it is ordinary. Under a confidential name, far fewer lines are ordinary.
-    fn add_line(&mut self, name: &str, line: &str, is_confidential: bool) {
+    pub(super) fn add_line(&mut self, name: &str, line: &str, is_confidential: bool) {
         const SECRET_BYTES_MIN: usize = 4;
         const QUANTITY_DIGITS_MAX: usize = 5;
         let is_ordinary = if is_confidential {

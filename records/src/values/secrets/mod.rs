@@ -3,12 +3,13 @@
 //! Reports and exports are made from the folder, also much later and on machines that do not know the secrets. So text
 //! is masked before it is written there, and the secrets stay in memory. `forms` says how a secret may be spelled, and
 //! [`MaskedWriter`] masks a stream. `finder` decides which values are secrets, `embedded` finds settings within a
-//! longer value, and `arguments` handles command lines.
+//! longer value, `arguments` handles command lines, and `files` searches settings files and scripts.
 //!
 //! The process has one set of secrets, [`Secrets::known`]. Each writer takes it by itself, so no caller can forget it.
 
 pub mod arguments;
 mod embedded;
+pub mod files;
 pub mod finder;
 mod forms;
 #[cfg(test)]

@@ -3,6 +3,8 @@
 use super::finder::Finder;
 use super::{MaskedWriter, Secret, Secrets, arguments, excerpt};
 use serde_json::json;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 fn secrets(value: &str) -> Secrets {
     Secrets::new(vec![Secret { name: "A".to_owned(), value: value.to_owned() }])
@@ -187,4 +189,112 @@ fn a_text_that_checks_look_for_stays_readable() {
     secrets("meltdown").make_known_except(&["a meltdown".to_owned()]);
     secrets("meltdown").make_known();
     assert_eq!(super::masked("a meltdown"), "a meltdown");
+}
+
+/// Returns the values that `search` finds, in their alphabetical order.
+fn found(search: impl FnOnce(&mut Finder)) -> String {
+    let mut finder = Finder::new(&[]);
+    search(&mut finder);
+    Vec::from_iter(finder.finish().into_iter().map(|secret| secret.value)).join("|")
+}
+
+#[test]
+fn a_secret_is_found_in_each_form_of_a_command() {
+    for (words, expected) in [
+        (&["db", "--password=wolf"][..], "wolf"),
+        (&["db", "--requirepass", "wolf", "--port", "6379"], "wolf"),
+        (&["db", "--password", "grey wolf"], "grey wolf"),
+        (&["db", "--peer", "db://ada:wolf@host"], "wolf"),
+        (&["sh", "-c", "PGPASSWORD=wolf exec db --token 'lynx'"], "lynx|wolf"),
+        (&["db --password=${PASSWORD:-wolf}"], "wolf"),
+        (&["sql", "-c", "CREATE USER ada PASSWORD 'wolf'"], "wolf"),
+        // The remaining rows hold no secret.
+        (&["db --password \"$DB_PASSWORD\" --token=$(cat file) db://ada:${PW}@host"], ""),
+        (&["db", "--token={node}", "--tls-key", "tls/server.key", "--key", "customer_id"], ""),
+        (&["sql", "--no-password", "orders", "--token-ttl=3600000", "--auth=anonymous"], ""),
+        (&["grep 'bad password' 'server.log'"], ""),
+    ] {
+        let words = Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
+        assert_eq!(found(|finder| finder.add_command(&words)), expected, "{words:?}");
+    }
+}
+
+#[test]
+fn a_secret_is_found_in_each_syntax_of_a_file() {
+    for (name, text, expected) in [
+        (".env", "export DB_PASSWORD='grey wolf'\nMODE=replicated\n", "grey wolf"),
+        ("my.ini", "[db]\npassword= wolf # new\ntimeout = 300000", "wolf"),
+        ("redis.conf", "requirepass wolf\nappendfsync everysec", "wolf"),
+        ("db.yaml", "auth:\n  - password: wolf\n    key: customer_id", "wolf"),
+        ("db.toml", "tokens = ['k4-otter', 'k5-otter']", "k4-otter|k5-otter"),
+        ("db.json", r#"{"db":{"user":"ada","password":"wolf"}}"#, "wolf"),
+        ("db.xml", "<user>\n  <password>wolf</password>\n</user>", "wolf"),
+        ("password.txt", "wolf\n", "wolf"),
+        (
+            "a.pem",
+            "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQ\n-----END PRIVATE KEY-----",
+            "MC4CAQAwBQ",
+        ),
+        ("go.sh", "# The --password option is needed.\nexec db --password wolf", "wolf"),
+        ("db.py", "PASSWORD = 'k4-otter'\ntoken = lexer.next2\nsecret = 'unknown'", "k4-otter"),
+        ("db.conf", "password_min_length = 12\nsecret_timeout = 600000\ntoken = ${TOKEN}", ""),
+    ] {
+        assert_eq!(found(|finder| finder.add_file(Path::new(name), text)), expected, "{name}");
+    }
+}
+
+#[test]
+fn named_files_are_followed_and_no_others() {
+    let top = tempfile::tempdir().unwrap();
+    std::fs::create_dir(top.path().join("conf")).unwrap();
+    for (name, text) in [
+        ("go.sh", ". \"$(dirname \"$0\")/.env\"\nexec python3 db.py"),
+        (".env", "PASSWORD=of-shell"),
+        ("db.py", "import options"),
+        ("options.py", "open(os.path.join(HERE, 'conf', 'db.ini'))"),
+        ("conf/db.ini", "password = of-module"),
+        ("conf/more.yaml", "password: of-folder"),
+        ("other.env", "PASSWORD=unnamed"),
+    ] {
+        std::fs::write(top.path().join(name), text).unwrap();
+    }
+
+    for (text, expected) in
+        [("./go.sh", "of-module|of-shell"), ("db --dir conf", "of-folder|of-module")]
+    {
+        let search =
+            |finder: &mut Finder| finder.add_named_files(&[text.into()], &[top.path().into()]);
+        assert_eq!(found(search), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_file_is_private_by_its_mode_or_its_content() {
+    let top = tempfile::tempdir().unwrap();
+    secrets("k7-badger").make_known();
+    for (text, file_mode, folder_mode, expected, why) in [
+        ("sync = always", 0o644, 0o755, false, "everybody may read these settings"),
+        ("sync = always", 0o600, 0o755, true, "only the owner can read the file"),
+        ("sync = always", 0o644, 0o700, true, "only the owner can enter its folder"),
+        ("password = wolf", 0o644, 0o755, true, "the name marks a secret"),
+        ("login = k7-badger", 0o644, 0o755, true, "the value is a known secret"),
+    ] {
+        let folder = top.path().join("conf");
+        let file = folder.join("db.conf");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(&file, text).unwrap();
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(file_mode)).unwrap();
+        std::fs::set_permissions(&folder, PermissionsExt::from_mode(folder_mode)).unwrap();
+        assert_eq!(super::files::is_private(&file, top.path()), expected, "{why}");
+    }
+}
+
+#[test]
+fn zz_scan() {
+    let out = std::process::Command::new("sh").args(["-c", "find /work/build/examples /work/build/harness/tests /work/build/harness/src/scaffold /work/build/runner/systems/testdata /work/build/.ci /usr/share/postgresql/15 -type f -size -300k ! -path '/etc/ssl/*' ! -name '*shadow*' ! -name '*.rs' | grep -E '^/work|postgres|redis|mysql|nginx|consul'"]).output().unwrap();
+    for path in String::from_utf8_lossy(&out.stdout).lines() {
+        let Ok(text) = std::fs::read_to_string(path) else { continue };
+        let f = found(|finder| finder.add_file(Path::new(path), &text));
+        if !f.is_empty() { eprintln!("SCAN {path}: {f:.200}"); }
+    }
 }

@@ -246,6 +246,8 @@ impl Setup<'_> {
         create_folder(&self.folder.containers(), 0o755)?;
         for container in self.layout.addresses.keys() {
             let folder = self.folder.container_assertions(&container.to_string());
+            // Any user of the container may write there, but no other user of this machine can reach it.
+            create_folder(folder.parent().unwrap_or(&folder), 0o700)?;
             create_folder(&folder, 0o777)?;
             let program = folder.join(STOP_FAULTS);
             assertions::write_stop_faults(&program).map_err(ResultsError::io("write", &program))?;

@@ -3,6 +3,7 @@
 
 use faults::disk::Confined;
 use records::RunFolder;
+use records::values::secrets::files::is_private;
 use sha2::{Digest, Sha256};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -13,6 +14,8 @@ use std::path::{Path, PathBuf};
 /// The limits of what is copied to a host.
 const MAX_FILES: usize = 20_000;
 const MAX_BYTES: u64 = 1 << 30;
+/// How the name of a bundle with a private file begins. A host keeps it only for one run.
+pub(super) const PRIVATE: &str = "private-";
 
 /// Files of this machine that a host keeps in its cache.
 pub(super) struct Bundle {
@@ -46,7 +49,10 @@ impl Bundle {
         if sizes.sum::<u64>() > MAX_BYTES {
             return Err(io::Error::other(format!("it has more than {} GiB", MAX_BYTES >> 30)));
         }
-        let name = short_digest(root, &files)?;
+        let mut name = short_digest(root, &files)?;
+        if files.iter().any(|file| is_private(&root.join(file), root)) {
+            name.insert_str(0, PRIVATE);
+        }
         Ok(Self { root: root.to_owned(), files, name })
     }
 
@@ -196,5 +202,9 @@ mod tests {
 
         write("lib/node.py", "two");
         assert_ne!(bundle().name, first.name);
+
+        assert!(!bundle().name.starts_with(PRIVATE));
+        write("db.conf", "password = wolf");
+        assert!(bundle().name.starts_with(PRIVATE));
     }
 }

@@ -32,12 +32,13 @@ pub(super) fn write_all(
             let created = folder.create_folder().and_then(|folder| give(&folder, account));
             created.map_err(|error| failed(&folder.path(), error))?;
         }
+        work.close_to_others();
         let has_work_folder = true;
         let kept = assertions::files(node_assertions(&spec.data, has_work_folder));
         work.clear(&kept).map_err(|error| failed(&workplace.folder, error))?;
         if lifecycle.shares_folder() {
             let shared = shared_folder(&spec.data);
-            create_shared_folder(&shared).map_err(|error| failed(&shared, error))?;
+            create_shared_folder(&shared, lifecycle).map_err(|error| failed(&shared, error))?;
         }
     }
 
@@ -49,9 +50,12 @@ pub(super) fn write_all(
     Ok(())
 }
 
-/// Creates a folder in which every user may write, because `setup` and each kind of node may run as another user.
-fn create_shared_folder(path: &Path) -> io::Result<()> {
-    confine(path).create_folder()?.set_permissions(Permissions::from_mode(0o777))
+/// Creates a folder of the nodes' user. If kinds of node run as different users, it is open to all until the run ends.
+fn create_shared_folder(path: &Path, lifecycle: &Lifecycle) -> io::Result<()> {
+    if lifecycle.accounts().count() > 1 {
+        return confine(path).create_folder()?.set_permissions(Permissions::from_mode(0o777));
+    }
+    give(&confine(path).create_private_folder()?, lifecycle.accounts().next())
 }
 
 /// Writes certificates and keys that only their user can read. Some servers refuse any other key.

@@ -71,6 +71,7 @@ impl Location for ClientsHost {
     ) -> io::Result<(RetriedCommand, Vec<PathBuf>)> {
         let folder = std::path::absolute(self.folder.program_assertions(execution))?;
         fs::create_dir(&folder)?;
+        Confined::entry(&folder).close_to_others();
         let file = folder.join(SDK_FILE);
         let stop_faults = std::path::absolute(self.folder.stop_faults())?;
         command.env.extend(assertions::variables(&file));

@@ -109,6 +109,7 @@ impl Sandbox {
         let data = self.folder.copy_of(&spec.data);
         let began = Instant::now();
         self.folder.nodes.remove()?;
+        self.folder.nodes.create_private_folder()?;
         data.create_folder()?;
         let mut command = StateCommand::Write { is_baseline, form, folder: data.path() };
         let why = loop {
@@ -142,7 +143,9 @@ impl Sandbox {
     /// Fills the folder with a copy of a state that an earlier run has `kept`.
     pub fn restore_state(&self, kept: &StateFolder) -> io::Result<()> {
         self.folder.nodes.remove()?;
-        LaterChanges::default().copy(&kept.nodes.path(), &self.folder.nodes, SystemTime::now())
+        LaterChanges::default().copy(&kept.nodes.path(), &self.folder.nodes, SystemTime::now())?;
+        self.folder.nodes.close_to_others();
+        Ok(())
     }
 
     /// Boots the node's machine, and starts its server on the folder.

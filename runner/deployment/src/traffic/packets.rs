@@ -90,8 +90,9 @@ impl PacketTraffic {
     ) -> Result<Self, DeployError> {
         let failed = |error: &dyn std::fmt::Display| DeployError::Namespaces(error.to_string());
         if let Some(path) = &settings.capture {
-            let started =
-                Confined::entry(path).create().and_then(|file| network.start_capture(file));
+            let capture = Confined::entry(path);
+            let created = capture.create().inspect(|_| capture.close_to_others());
+            let started = created.and_then(|file| network.start_capture(file));
             started
                 .map_err(|error| failed(&format!("cannot write {}: {error}", path.display())))?;
         }

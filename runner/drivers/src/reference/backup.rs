@@ -246,7 +246,9 @@ struct TrialFolder(PathBuf);
 
 impl TrialFolder {
     fn create(path: &Path) -> io::Result<Self> {
-        fs::create_dir(path).map(|()| Self(path.to_owned()))
+        fs::create_dir(path)?;
+        Confined::entry(path).close_to_others();
+        Ok(Self(path.to_owned()))
     }
 
     fn backup(&self) -> PathBuf {

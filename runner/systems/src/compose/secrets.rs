@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Returns the secrets of a project. They are looked for in its `secrets`, in `env_files`, in the confidential
-/// variables of this process that the files use, and in each service's `environment`. `written` are the compose files
-/// before their variables were replaced.
+/// variables of this process that the files use, and in each service's `environment`, commands and files. `written`
+/// are the compose files before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
     let mut finder = Finder::new(&own_names(resolved));
     let inherited = environment();
@@ -31,7 +31,30 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
         finder.add(name, value, is_confidential(name));
     }
     add_service_variables(&mut finder, resolved, written);
+    add_commands_and_files(&mut finder, resolved);
     finder.finish()
+}
+
+/// Adds the secrets in the commands of each service, in the files that it mounts, and in the `configs`.
+fn add_commands_and_files(finder: &mut Finder, resolved: &Value) {
+    let mut paths = Vec::new();
+    for (_, keys) in entries(&resolved["services"]) {
+        let hooks =
+            ["pre_start", "post_start", "pre_stop"].iter().flat_map(|key| items(&keys[key]));
+        let commands = [&keys["entrypoint"], &keys["command"], &keys["healthcheck"]["test"]];
+        for command in commands.into_iter().chain(hooks.map(|hook| &hook["command"])) {
+            finder.add_command(&texts(command));
+        }
+        // Compose 1 prints a mount as `SOURCE:TARGET`.
+        paths.extend(items(&keys["volumes"]).filter_map(|mount| {
+            text(&mount["source"]).or_else(|| Some(mount.as_str()?.split(':').next()?.to_owned()))
+        }));
+    }
+    for (name, keys) in entries(&resolved["configs"]) {
+        finder.add_file(Path::new(name), &text(&keys["content"]).unwrap_or_default());
+        paths.extend(text(&keys["file"]));
+    }
+    finder.add_files(paths.into_iter().map(PathBuf::from).filter(|path| path.is_absolute()), &[]);
 }
 
 /// Returns the confidential variables among the `inherited` that the `written` files use as `$NAME` or `${NAME}`.
@@ -207,5 +230,21 @@ mod tests {
         let expected = "bird-in-mine|db://ada:p%40ss@db|first-line|of-env-file|p@ss|plain|says \"hi\"|third-line|\
             user ada:x9y8z7|wolf|x9y8z7|zed$$-${N}-${UNSET:-q}|zed$-3-q";
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn commands_and_mounted_files_are_searched() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("db.conf"), "requirepass of-mount").unwrap();
+        let service = json!({
+            "command": ["db", "--requirepass", "of-command"],
+            "healthcheck": {"test": "ask --password=of-check"},
+            "volumes": [{"source": folder.path(), "target": "/etc/db"}],
+        });
+        let resolved =
+            json!({"services": {"db": service}, "configs": {"a": {"content": "token: of-config"}}});
+        let found = super::find(&resolved, &[], &[]);
+        let found = Vec::from_iter(found.iter().map(|secret| secret.value.as_str()));
+        assert_eq!(found, ["of-check", "of-command", "of-config", "of-mount"]);
     }
 }

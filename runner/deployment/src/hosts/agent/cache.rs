@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! ~/.cache/harness/copies/DIGEST/      this program, the folder of a system, or the program of `--bin`
-//!                  runs/HOST.RANDOM/   one run, while it lasts
+//!                  runs/HOST.RANDOM/   one run and the copies with private files, while it lasts
 //! ```
 //!
 //! An agent removes the copies that no run has used for a week, and the runs that a crash of this host has left.
 
-use crate::hosts::archive::Spool;
+use crate::hosts::archive::{PRIVATE, Spool};
 use crate::hosts::protocol::Place;
 use faults::disk::Confined;
 use std::fs::{self, File};
@@ -83,7 +83,8 @@ impl Cache {
     }
 
     fn copy(&self, name: &str) -> PathBuf {
-        self.root.join("copies").join(name)
+        let folder = if name.starts_with(PRIVATE) { &self.run } else { &self.root.join("copies") };
+        folder.join(name)
     }
 
     fn remove_old(&self, folder: &str, limit: Duration, is_unused: impl Fn(&Path) -> bool) {

@@ -5,6 +5,7 @@
 //! when it happens.
 
 mod placeholders;
+mod secrets;
 
 use super::command::{Command, OWN_CONTAINER};
 use super::file::Description;
@@ -23,8 +24,6 @@ use faults::{CommandCall, Fault, OwnClass, OwnClasses};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
-use records::values::secrets::Secrets;
-use records::values::secrets::finder::Finder;
 use records::{node_work_folder, shared_folder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -141,16 +140,6 @@ impl Lifecycle {
         lifecycle
     }
 
-    /// Returns the secrets among the file's `variables` and `environment`.
-    pub(super) fn secrets(&self) -> Secrets {
-        let keys = &self.description.lifecycle;
-        let of_nodes = keys.nodes.values().flat_map(|node| &node.variables);
-        let environment = self.description.kinds.iter().flat_map(|kind| &kind.environment);
-        let values = self.file_values();
-        let all = keys.variables.iter().chain(of_nodes).chain(environment);
-        Finder::of_variables(all.map(|(name, value)| (name, values.fill(value))))
-    }
-
     /// Returns whether a command of the file contains this name.
     pub(crate) fn mentions(&self, name: &str) -> bool {
         self.description.commands().flat_map(Command::texts).any(|text| text.contains(name))
@@ -194,6 +183,11 @@ impl Lifecycle {
     /// Returns whether the file uses the folder that all nodes share.
     pub fn shares_folder(&self) -> bool {
         self.uses_built_in(SHARED)
+    }
+
+    /// Returns the users that nodes run as, other than that of the harness.
+    pub fn accounts(&self) -> impl Iterator<Item = &Account> {
+        self.accounts.values()
     }
 
     /// Returns whether each node has a working directory of its own.

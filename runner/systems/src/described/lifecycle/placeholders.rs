@@ -75,7 +75,7 @@ impl Lifecycle {
     }
 
     /// Returns the values of the file. A node's variables override the defaults, and the command line overrides both.
-    fn values_with(&self, node: Option<&NodeKeys>) -> Values {
+    pub(super) fn values_with(&self, node: Option<&NodeKeys>) -> Values {
         let Variant { bin, variables, args } = &self.variant;
         let kinds = self.description.numbered_kinds();
         Values::of_file(&self.description.here, bin.as_deref(), args)

@@ -84,3 +84,23 @@ fn names_are_found_in_words_and_in_lines() {
     assert_eq!(file.polled_names(&spec(2)), ["tail", "roles", "grep", "up", "n2.log"]);
     assert!(file.mentions("A_TOKEN"));
 }
+
+#[test]
+fn every_text_for_a_node_or_a_command_is_searched_for_secrets() {
+    for (keys, name) in [
+        ("start = ['go', '--password', 'wolf']", "password"),
+        ("start = 'go'\nsetup = 'PGPASSWORD=wolf sql'", "PGPASSWORD"),
+        ("start = 'go'\nprobe = ['ask', 'db://ada:wolf@host']", "password"),
+        ("start = 'go'\nfiles.'db.conf' = 'requirepass wolf'", "requirepass"),
+        ("start = 'go'\nnode.n2.first_args = ['--join-token=wolf']", "join-token"),
+        ("start = ['go', '--token={a}']\nvariables.a = ''\nnode.n2.variables.a = 'wolf'", "token"),
+    ] {
+        let secrets = lifecycle(keys, &[]).secrets();
+        let found =
+            Vec::from_iter(secrets.all().iter().map(|secret| (&*secret.name, &*secret.value)));
+        assert_eq!(found, [(name, "wolf")], "{keys}");
+    }
+
+    let typed = lifecycle("start = ['go', '--token={a}']\nvariables.a = ''", &["a=wolf"]);
+    assert_eq!(typed.secrets().all()[0].name, "a", "the plan hides a typed variable by its name");
+}
