@@ -271,7 +271,7 @@ fn classes_of_faults_are_named_by_constants() {
     forbid(
         "faults/src reader/src/verdicts runner/src harness/src/engine harness/src/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
-        &["faults/src/class_name.rs", "faults/src/released"],
+        &["faults/src/class_name.rs"],
         "use `faults::class_name`",
     );
 }
@@ -329,7 +329,7 @@ fn no_catch_all_modules() {
 /// The parts of the crates of the program. Each may use only those before it, so they form no circle.
 const PARTS: [(&str, &[&str]); 3] = [
     ("runner", &["systems", "plans"]),
-    ("reader", &["verdicts", "output", "commands", "released"]),
+    ("reader", &["verdicts", "output", "commands"]),
     (
         "harness",
         &[
@@ -364,7 +364,7 @@ fn the_parts_of_the_program_depend_in_one_direction() {
                 Vec::from_iter(parts[index + 1..].iter().map(|module| format!("crate::{module}")));
             let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
             // A grouped import would hide the name of a part.
-            words.extend((*part != "released").then_some("crate::{"));
+            words.push("crate::{");
             let why = format!("`{part}` may only use the parts before it in {parts:?}");
             forbid(&format!("{name}/src/{part}"), &words, &[], &why);
         }

@@ -76,6 +76,23 @@ pub fn lowered_rate(text: &str) -> Option<(u32, u32)> {
     Some((planned.parse().ok()?, last.parse().ok()?))
 }
 
+/// Converts a `plan.json`.
+pub fn plan(plan: &mut Value) {
+    // In version 1, the budget of faults was a number of nodes.
+    if plan["plan"] == 1 {
+        plan["fault_budget"] = json!({"down": plan["fault_budget"], "crash": plan["nodes"]});
+    }
+    // Early releases repeated the faults of a drawn schedule that had no effect. A replay plays each once.
+    if let Some(fields) = plan.as_object_mut() {
+        fields.remove("repeat_ineffective");
+    }
+}
+
+/// Returns whether a schedule is a `shrunk.toml` of an early release, which said only in a comment that it has no faults.
+pub fn is_shrunk_to_nothing(schedule: &str) -> bool {
+    schedule.starts_with("# Failed in ") && schedule.contains(" with 0 faults")
+}
+
 /// An omission in `plan.json`. Up to 0.8.0, only a sentence gave its cause.
 #[derive(Deserialize)]
 pub(crate) struct StoredOmission {
@@ -161,6 +178,14 @@ mod tests {
         let exact = json!({"type": "finding", "text": text});
         let line = json!({"type": "finding", "text": text, "exact": exact});
         assert_eq!(converted(line), [Observed::Finding { node: None, text, request: None }]);
+    }
+
+    #[test]
+    fn a_plan_loses_the_forms_of_early_releases() {
+        let mut stored =
+            json!({"plan": 1, "nodes": 5, "fault_budget": 2, "repeat_ineffective": true});
+        plan(&mut stored);
+        assert_eq!(stored, json!({"plan": 1, "nodes": 5, "fault_budget": {"down": 2, "crash": 5}}));
     }
 
     #[test]

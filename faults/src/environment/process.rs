@@ -30,6 +30,7 @@ pub struct ObservedProcess {
 /// What became of a process that was told to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedShutdown {
+    /// The process after the request.
     pub process: ObservedProcess,
     /// Whether the node had completed its start.
     pub was_ready: bool,

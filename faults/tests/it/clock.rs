@@ -20,7 +20,7 @@ const SECOND: i64 = 1_000_000_000;
 struct Reader {
     process: Child,
     answers: Lines<BufReader<ChildStdout>>,
-    folder: TempDir,
+    _folder: TempDir,
 }
 
 impl Reader {
@@ -42,7 +42,7 @@ impl Reader {
         };
         ["-static", "-O0"].into_iter().find(compiles).unwrap();
         let (process, answers) = spawn(&mut Command::new(folder.path().join("reader")));
-        let mut reader = Self { process, answers, folder };
+        let mut reader = Self { process, answers, _folder: folder };
         reader.ask("clock 0");
         let pid = reader.pid().as_raw();
         Some((reader, NodeClock::new(move || process_tree(pid))))

@@ -18,9 +18,7 @@ mod text;
 pub(crate) use batch::RetestArgs;
 pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
 pub(crate) use groups::command;
-pub use reader::commands::cli::{
-    CheckArgs, FormatArg, HelpArgs, OutputArgs, ReportArgs, ReportKind,
-};
+pub use reader::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
 
 use crate::exact;
 use clap::{Args, Parser, Subcommand, ValueEnum};

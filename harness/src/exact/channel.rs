@@ -86,7 +86,7 @@ pub(super) enum GuestOutcome {
 }
 
 impl From<Failure> for GuestOutcome {
-    fn from(Failure { exit, message, details, hints }: Failure) -> Self {
+    fn from(Failure { exit, message, details, hints, .. }: Failure) -> Self {
         Self::Failed { code: exit.code(), message, details, hints }
     }
 }

@@ -180,9 +180,9 @@ fn conclude(
                 |text: &String| text.replace(channel::RUN, &folder.root().to_string_lossy());
             return Err(Failure {
                 exit: channel::exit(code),
-                message: on_host(&message),
                 details: details.iter().map(on_host).collect(),
                 hints: hints.iter().map(on_host).collect(),
+                ..Failure::environment(on_host(&message))
             });
         }
     };

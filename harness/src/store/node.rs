@@ -6,7 +6,7 @@
 //! `cluster::node::Config` and its `Options`. Only this module and `system::reference` depend on the crate `cluster`.
 
 pub(crate) use cluster::backup as backup_files;
-pub(crate) use cluster::bug::{Bug, Bugs};
+pub(crate) use cluster::bug::Bugs;
 use cluster::node::{Config, NodeError, Options};
 use cluster::shard::SHARDS_MAX;
 use records::values::duration;

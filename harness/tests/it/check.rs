@@ -264,7 +264,10 @@ fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
     let place = Place::new();
     let rows = (0..300_000).map(|row| format!("0,write,k,{row},{},{}\n", 2 * row, 2 * row + 1));
     place.file("long.csv", "client,op,key,value,start,end\n".to_owned() + &String::from_iter(rows));
-    place.file("wide.edn", format!("{{:type :invoke :f :write :process 0 :value [{}]}}", "1 ".repeat(8 << 20)));
+    place.file(
+        "wide.edn",
+        format!("{{:type :invoke :f :write :process 0 :value [{}]}}", "1 ".repeat(8 << 20)),
+    );
 
     for (file, codes, why) in [
         ("long.csv", &[2][..], "the check sees the limit coming"),
@@ -272,8 +275,13 @@ fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
     ] {
         let line = format!("ulimit -d 100000; exec \"$0\" check {file}");
         let mut shell = std::process::Command::new("sh");
-        shell.args(["-c", &line, env!("CARGO_BIN_EXE_harness")]).current_dir(place.directory.path());
+        shell
+            .args(["-c", &line, env!("CARGO_BIN_EXE_harness")])
+            .current_dir(place.directory.path());
         let output = shell.output().unwrap();
-        assert!(output.status.code().is_some_and(|code| codes.contains(&code)), "{why}: {output:?}");
+        assert!(
+            output.status.code().is_some_and(|code| codes.contains(&code)),
+            "{why}: {output:?}"
+        );
     }
 }

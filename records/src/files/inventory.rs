@@ -3,7 +3,7 @@
 //! A file that has lost its last lines looks like that of a shorter run, and a missing file like one that was never
 //! needed. The inventory tells them apart.
 //!
-//! Runs of 0.5.0 and earlier have no inventory. Their files are compared with the counts in
+//! Without an inventory, the files are compared with the counts in
 //! verdict.json, which do not cover disks.json or waits.jsonl.
 
 use crate::record::read_json;

@@ -171,10 +171,6 @@ pub struct PlanRecord {
     /// left out only for this seed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omission>,
-    /// Whether to retry an ineffective fault until its class has had an effect. Only a drawn `schedule` does this,
-    /// as earlier releases have them; schedules from files are played as written.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub repeat_ineffective: bool,
     /// The faults with their times and targets.
     pub schedule: faults::Schedule,
     /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.

@@ -84,7 +84,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::{BugCount, KindProfile, NodeSpec, Probe, SharedSystem, System};
+use systems::{BugCount, KindProfile, NodeSpec, Probe, SharedSystem};
 use traffic::Traffic;
 
 /// How long to wait for a process to exit after SIGKILL.

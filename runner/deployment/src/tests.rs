@@ -7,15 +7,13 @@ use faults::disk::DiskCommand;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use recording::recorder::RunClock;
 use records::ExitCause;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use systems::{
-    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
-    System,
+    ClientObservers, ClientSettings, NodeCommand, NodeSpec, Profile, SharedSystem, System,
 };
 use workloads::KvClient;
 

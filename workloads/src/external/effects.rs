@@ -70,7 +70,7 @@ impl ModelEffects {
         if is_declined {
             self.declined.insert(operation.index);
         }
-        // Up to 0.5.0, a run may have asked a recovered node for nothing but such an operation.
+        // A run may have asked a recovered node for nothing but such an operation.
         if is_declined || !operation.key.as_deref().is_some_and(is_recovery_key) {
             self.unchanged.insert(operation.index);
         }

@@ -67,9 +67,13 @@ impl Emphasis {
 /// The factors for a generator's own weights of operations.
 #[derive(Clone, Copy, Debug)]
 pub struct WeightFactors {
+    /// The factor for reads.
     pub read: u64,
+    /// The factor for writes.
     pub write: u64,
+    /// The factor for compare-and-sets.
     pub cas: u64,
+    /// The factor for deletes.
     pub delete: u64,
 }
 

@@ -6,7 +6,7 @@
 use super::simulation::{Bug, Condition, SimulatedRun, Simulation};
 use history::NodeId;
 use reader::output::report::{self, Inputs};
-use reader::verdicts::failures::FailureKind;
+use reader::verdicts::failures::{DistinctFailure, FailureKind};
 use records::values::exit::Exit;
 use regex::Regex;
 use serde_json::json;
@@ -14,6 +14,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 const FLAGS: &str = "--nodes 5 --clients 10 --keys 3+ --faults all --time 60s";
+const DEFAULT_SEEDS: &str = "100..199";
 /// Sentences round their times by less than this, in seconds.
 const ROUNDING: f64 = 0.000_6;
 /// The harness sees that a node is ready within this time, in seconds.
@@ -123,6 +124,14 @@ fn verify_report(run: &SimulatedRun) {
     }
 }
 
+/// Returns a line with the id and the window of a failure.
+fn row(seed: usize, bug: Bug, failure: &DistinctFailure) -> String {
+    let fields = json!(failure);
+    let window = ["seen_right", "time", "suspects", "faults_in_window"];
+    let window = window.map(|name| format!("{name}={}", fields[name])).join(" ");
+    format!("{seed} {bug:?} {} {window}\n", failure.id())
+}
+
 /// What became of the runs with one bug.
 #[derive(Debug, Default)]
 struct BugCounts {
@@ -158,10 +167,11 @@ fn least_percent_found(bug: Bug) -> usize {
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
     // The test demands 90 %, and it takes many runs to measure such a share.
-    let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "100..199".to_owned());
+    let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
 
     let mut named = Vec::new();
+    let mut rows = String::new();
     let mut all_counts: [BugCounts; Bug::ALL.len()] = Default::default();
     for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
         let bug = Bug::ALL[seed % Bug::ALL.len()];
@@ -191,6 +201,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
             run.trace.cause
         );
 
+        rows.extend(failures.iter().map(|failure| row(seed, bug, failure)));
         named.push(is_named);
         counts.found += 1;
         counts.named += usize::from(is_named);
@@ -215,4 +226,12 @@ fn explanations_are_true_and_name_the_planted_cause() {
 
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
+
+    if seeds == DEFAULT_SEEDS {
+        insta::with_settings!({
+            snapshot_path => "../../../testdata/corpus/expected",
+            prepend_module_to_snapshot => false,
+            omit_expression => true,
+        }, { insta::assert_snapshot!("simulated-runs", rows) });
+    }
 }

@@ -5,7 +5,6 @@ mod corruption;
 mod coverage;
 mod damage;
 mod explanations;
-mod pinned;
 mod inquiries;
 mod overload;
 mod recovery;

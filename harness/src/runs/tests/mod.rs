@@ -205,7 +205,6 @@ fn nothing_is_green_or_fixed_without_evidence() {
     for _ in 0..drawn {
         let combination = Combination::draw(&mut random);
         let outcome = combination.play(&mut laboratory);
-        println!("{outcome:?} {combination:?} {:?}", std::time::SystemTime::now());
         *counts.entry(outcome).or_default() += 1;
         if matches!(outcome, Outcome::FalselyGreen | Outcome::FalselyFixed) {
             wrong += &format!("\n{outcome:?}: {combination:?}");

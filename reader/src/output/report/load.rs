@@ -220,7 +220,14 @@ impl Inputs {
         let mut inputs =
             Self { run: folder.name(), folder: Some(folder.clone()), ..Self::default() };
         let notes = &mut inputs.notes;
-        inputs.plan = document(&folder.plan_json(), notes);
+        inputs.plan = document(&folder.plan_json(), notes).and_then(|mut plan| {
+            records::migrate::plan(&mut plan);
+            note(
+                serde_json::from_value(plan).map_err(|e| e.to_string()),
+                &folder.plan_json(),
+                notes,
+            )
+        });
         // This file is missing if the run never started its nodes.
         inputs.system = std::fs::read(folder.deployment_json())
             .ok()

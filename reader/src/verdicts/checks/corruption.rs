@@ -134,7 +134,7 @@ fn reports(evidence: &Evidence<'_>) -> Vec<Report> {
         }
     }
 
-    // Only receipts have the errors of built-in systems, and those of the runs of earlier releases.
+    // Only receipts have the errors of built-in systems.
     let is_new = |error: &&str| !observed.iter().any(|known| error.contains(known));
     for receipt in evidence.receipts {
         // A receipt does not say when its commands failed, only that they had ended by the heal.

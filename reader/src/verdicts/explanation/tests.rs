@@ -207,7 +207,7 @@ fn a_window_runs_from_the_invocation_of_the_last_right_sighting_to_the_first_mis
     let failure = &document.failures[0];
     let window = [failure.seen_right, failure.time].map(|time| time.unwrap().0 / 1_000_000);
     // On k7, the right read begins at 20 ms and the stale one ends at 35 ms. Only the first pause lies between.
-    assert_eq!((window, failure.suspects), ([20, 35], vec![27]));
+    assert_eq!((window, &failure.suspects), ([20, 35], &vec![27]));
 }
 
 #[test]

@@ -361,14 +361,10 @@ pub(crate) fn recorded_directory(folder: &RunFolder) -> Option<PathBuf> {
     serde_json::from_slice::<DeploymentRecord>(&text).ok()?.directory
 }
 
-/// Reads the plan of a run for judging. Upgrades a version 1 plan, whose fault budget was a node count.
+/// Reads the plan of a run for judging.
 fn read_plan_to_judge(folder: &RunFolder) -> Result<PlanRecord, Failure> {
-    let (version, mut value) = plan_value(folder)?;
-    if version == 1 {
-        let down = value["fault_budget"].take();
-        let nodes = value["nodes"].clone();
-        value["fault_budget"] = serde_json::json!({"down": down, "crash": nodes});
-    } else if !(1..=u64::from(PlanRecord::FORMAT)).contains(&version) {
+    let (version, value) = plan_value(folder)?;
+    if !(1..=u64::from(PlanRecord::FORMAT)).contains(&version) {
         let known = PlanRecord::FORMAT;
         let message = format!("its format version is {version}, known are 1 to {known}");
         return Err(unreadable(folder, message));
@@ -385,11 +381,12 @@ fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
     // A plan may have been edited for a replay, and saved in another encoding.
     let bytes = std::fs::read(folder.plan_json()).map_err(|e| unreadable(folder, e.to_string()))?;
     let text = history::decode(&bytes).map_err(|e| unreadable(folder, e.to_string()))?;
-    let value: serde_json::Value =
+    let mut value: serde_json::Value =
         serde_json::from_str(&text).map_err(|e| unreadable(folder, e.to_string()))?;
     let version = value.get("plan").and_then(serde_json::Value::as_u64);
     let version =
         version.ok_or_else(|| unreadable(folder, "it states no format version".to_owned()))?;
+    records::migrate::plan(&mut value);
     Ok((version, value))
 }
 

@@ -295,6 +295,8 @@ fn zz_scan() {
     for path in String::from_utf8_lossy(&out.stdout).lines() {
         let Ok(text) = std::fs::read_to_string(path) else { continue };
         let f = found(|finder| finder.add_file(Path::new(path), &text));
-        if !f.is_empty() { eprintln!("SCAN {path}: {f:.200}"); }
+        if !f.is_empty() {
+            eprintln!("SCAN {path}: {f:.200}");
+        }
     }
 }

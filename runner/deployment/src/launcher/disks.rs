@@ -342,12 +342,7 @@ mod tests {
 
     fn set(folder: &Path) -> DiskSet {
         let file = |name: &str| folder.join(name);
-        let paths = NodePaths {
-            log: file("log"),
-            data: folder.to_owned(),
-            marks: file("marks"),
-            clock: file("clock"),
-        };
+        let paths = NodePaths { log: file("log"), data: folder.to_owned(), marks: file("marks") };
         DiskSet::without_mounts(&BTreeMap::from([(NodeId(1), paths)]))
     }
 

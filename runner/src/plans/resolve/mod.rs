@@ -133,7 +133,6 @@ impl Plan {
             intensities: selected.intensities,
             swarm: selected.swarm,
             omitted: selected.omitted,
-            repeat_ineffective: false,
             schedule: Schedule::default(),
             rounds: Vec::new(),
             strikes: Vec::new(),

@@ -110,7 +110,8 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
 
     let count = written.schedule.entries.len();
     if count == 0 {
-        let is_empty_on_purpose = written.wants_no_faults || is_shrunk(path);
+        let is_empty_on_purpose =
+            written.wants_no_faults || records::migrate::is_shrunk_to_nothing(&text);
         if !is_empty_on_purpose {
             return Err(format!(
                 "it has no entry, so nothing would be injected; if that is meant, use `--faults none` or a file with the line `{NO_FAULTS}`"
@@ -128,13 +129,6 @@ pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
     }
 
     Ok(written)
-}
-
-/// Returns whether `shrink` wrote this file. Its earlier versions marked a schedule without faults only in a comment.
-fn is_shrunk(path: &Path) -> bool {
-    let is_shrunk =
-        |text: String| text.starts_with("# Failed in ") && text.contains(" with 0 faults");
-    path.is_file() && std::fs::read_to_string(path).is_ok_and(is_shrunk)
 }
 
 /// Parses a schedule in TOML, and sorts its entries by their earliest start. The schedule repeats if any entry has `on

@@ -190,11 +190,6 @@ pub(super) fn is_built_in(name: &str) -> bool {
         || addressed_node(name).is_some()
 }
 
-/// Returns whether the whole text is one built-in placeholder.
-pub(super) fn is_placeholder(text: &str) -> bool {
-    text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).is_some_and(is_built_in)
-}
-
 pub(super) fn is_certificate(name: &str) -> bool {
     CERTIFICATES.iter().any(|(known, _)| *known == name)
 }
@@ -213,7 +208,7 @@ pub(super) fn addressed_node(name: &str) -> Option<NodeId> {
 pub(super) fn names(text: &str) -> Vec<&str> {
     let names_in = |piece| match piece {
         Piece::Text(_) => Vec::new(),
-        // Earlier releases had no placeholders for certificates, so `{{certificate}}` stays an escape and names none.
+        // `{{certificate}}` is an escape, and names no certificate.
         Piece::Doubled(name) if is_certificate(name) => Vec::new(),
         Piece::Name(name) | Piece::Doubled(name) => vec![name],
         Piece::List(list) => names(list.item),

@@ -220,7 +220,7 @@ impl<'a> Conditions<'a> {
             .then_some(Shortfall { text, remedy: Remedy::Patience })
     }
 
-    /// Earlier releases made plans in which `--faults all` had left out every class. These can be replayed.
+    /// A replayed plan may have left out every class of `--faults all`.
     fn without_faults(&self) -> Option<Shortfall> {
         let text = "faults were asked for, but none was injected".to_owned();
         (self.facts.injections.is_empty() && !self.plan?.omitted.is_empty())

@@ -48,7 +48,7 @@ pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
 /// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
 /// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
 /// only cause a warning.
-#[must_use]
+#[cfg(test)]
 pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
     let (mut check, coverage) =
         coverage_of(&Conditions::new(facts, &[], None, facts.properties(), false));
@@ -261,7 +261,7 @@ pub(super) fn stalled_rounds(
             })?;
             (from, USUAL_WAIT)
         }
-        // Earlier releases did not record the wait. Their last round may only have been too long to fit.
+        // Without a record of the wait, the last round may only have been too long to fit.
         None => {
             let longest_round = rounds.iter().map(faults::Round::length).max()?;
             (last_heal, longest_round + USUAL_WAIT)

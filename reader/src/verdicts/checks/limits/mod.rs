@@ -368,8 +368,6 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
 }
 
 /// Finds an error of the run about missing files.
-///
-/// Runs of earlier releases have this only in their verdict.
 fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let errors = &evidence.further.run_errors;
     let lacks = errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));

@@ -35,6 +35,7 @@ use workloads::Properties;
 
 /// Checks that the system recovered within its limit in every calm period. The verdict is unknown if a busy machine
 /// explains a delay, the run ended too soon, no operation was invoked, or the system states no limit.
+#[cfg(test)]
 pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
     recovery_of(facts, &facts.properties(), &[], &[])
 }

@@ -199,7 +199,7 @@ fn absence_from_node<'a>(
     for (node, wrong_reads) in &answers.lacking {
         let mut misses = last.within(&missing_reads(change));
         misses.retain(|miss| miss.node == *node && !change.shows_again_at_node(miss));
-        // Runs of 0.8.0 and earlier did not ask a node again once another had shown the change.
+        // A node may not have been asked again once another had shown the change.
         if !misses.is_empty() && have_lasted(wrong_reads) {
             return misses;
         }
@@ -243,7 +243,7 @@ fn inquiries(recording: &Recording<'_>) -> Vec<Inquiry> {
     inquiries
 }
 
-/// Returns the final reads, which are the only inquiry in a run of an earlier release.
+/// Returns the final reads, which stand in for the inquiries of a run that has recorded none.
 fn final_reads(observations: &[Observation]) -> Option<Inquiry> {
     let start_of = |phase| {
         let seen = observations.iter().find(|seen| seen.what == Observed::Phase { phase })?;

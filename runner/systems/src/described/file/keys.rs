@@ -3,7 +3,7 @@
 //! A parser runs only if the file has its key. The defaults are in `Description::new` and `KindKeys::default`.
 //!
 //! A file states `udp` itself, because a plan must not depend on what a run sees. Plain files keep
-//! the harness's working directory, because files for older releases may name paths relative to it.
+//! the harness's working directory, because such files may name paths relative to it.
 
 use super::super::template::Scope::{Cluster, Node, Probe, Process};
 use super::entry::{Entry, Parsed};

@@ -8,7 +8,7 @@ use crate::NodeSpec;
 use crate::described::certificates::Authority;
 use crate::described::file::client::ClientKey;
 use crate::described::file::lifecycle::NodeKeys;
-use crate::described::template::{self, CERTIFICATES, Names, Piece, SHARED, Scope};
+use crate::described::template::{self, CERTIFICATES, Names, SHARED, Scope};
 use crate::described::values::Values;
 use crate::described::variant::Variant;
 use history::NodeId;
