@@ -82,7 +82,7 @@ impl BugCounters {
     }
 
     /// Increments the reached or triggered counter of a bug of a layer.
-    pub fn count_layer(&mut self, bug: LayerBug, mark: Mark) {
+    pub(crate) fn count_layer(&mut self, bug: LayerBug, mark: Mark) {
         self.increment(layer_place(bug), mark);
     }
 

@@ -93,17 +93,16 @@ pub use environment::{
 pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
-pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
+pub use fault::{Budget, Capability, Context, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
 pub use moments::PlayMemory;
-pub use moments::{Aim, Catalog, Exploration, Growth, Moment, MomentLog, MomentRecord};
+pub use moments::{Aim, Catalog, Growth, Moment, MomentLog};
 #[cfg(feature = "mechanisms")]
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
 pub use network::link::{
-    ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkMode, LinkRule,
-    NetworkPlan,
+    ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkRule, NetworkPlan,
 };
-pub use network::pace::{AcceptPolicy, Distribution, FlapPeriod, Pace, SLOT};
+pub use network::pace::{AcceptPolicy, Pace, SLOT};
 pub use network::shape::PartitionShape;
 #[cfg(feature = "mechanisms")]
 pub use proxy::Proxies;
@@ -114,4 +113,4 @@ pub use schedule::budget::UNCOUNTED_END;
 pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
 pub use schedule::rounds::{Round, RoundOptions};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};
-pub use target::{Resolved, Target, minority, resolve};
+pub use target::{Target, minority, resolve};

@@ -45,8 +45,8 @@
 //!
 //! | part | answers |
 //! |---|---|
-//! | `engine` | how does a plan become a verdict |
 //! | `migrate` | how are the files of earlier releases loaded |
+//! | `engine` | how does a plan become a verdict |
 //! | `exact` | how does a run take place in an emulated machine |
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |

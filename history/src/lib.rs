@@ -79,7 +79,7 @@ mod shell;
 
 pub use encoding::{decode, decode_lossy, is_utf16};
 pub use error::HistoryError;
-pub use event::{Event, Kind, Nanos, NodeId, ParseNodeIdError, Process};
+pub use event::{Event, Kind, Nanos, NodeId, Process};
 pub use exact::normalize_numbers;
 pub use exact::{parse_value, value_text};
 pub use foreign::{
@@ -92,7 +92,7 @@ pub use jsonl::{
     write_counterexample,
 };
 pub use name::{Name, key_text};
-pub use operation::{Operation, Outcome, Unusual};
-pub use pairing::{BorrowedEvent, Order};
+pub use operation::{Operation, Outcome};
+pub use pairing::Order;
 pub use random::Random;
 pub use shell::shell_word;

@@ -44,9 +44,9 @@ pub use files::statement::{
     Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,
 };
 pub use files::*;
-pub use folder::json_lines::{JsonLines, read_lines};
-pub use folder::line_file::{LineDamage, LineFile, TornLine, ValueReader};
-pub use folder::line_reader::{Line, LineReader, PIECE_BYTES, log_lines};
+pub use folder::json_lines::JsonLines;
+pub use folder::line_file::{LineDamage, LineFile, ValueReader};
+pub use folder::line_reader::{Line, PIECE_BYTES, log_lines};
 pub use folder::record::{self, Record};
 pub use folder::writing::{
     replace_file, start_file, write_json, write_json_unmasked, write_text, write_unmasked,

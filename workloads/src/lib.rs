@@ -44,34 +44,31 @@ mod rule;
 mod workload;
 
 pub use analysis::alternatives::{Alternatives, alternatives};
-pub use analysis::coverage::{
-    CasCounts, Concurrency, FunctionCounts, WorkloadCoverage, workload_coverage,
-};
+pub use analysis::coverage::{WorkloadCoverage, workload_coverage};
 pub use analysis::judge::judge_with_evidence;
 pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
-pub use analysis::notation::{Notation, client_notation, misspelled_mismatches, notation};
-pub use analysis::observations::{
-    UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed,
-};
+pub use analysis::notation::{client_notation, misspelled_mismatches, notation};
+pub use analysis::observations::{unsuccessful_functions, why_nothing_observed};
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
 pub use builtin::api;
 pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
 pub use builtin::register::models::{register_model, weaker_register_promise};
-pub use builtin::transactions::{StreamedTransactions, anomaly_in_words, anomaly_phrase};
+pub use builtin::transactions::{StreamedTransactions, anomaly_in_words};
 pub use builtin::{all, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
+pub(crate) use client::OPTIONAL_FUNCTIONS;
 pub use client::error::is_redirect;
 pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
 pub use client::server_fault::ServerFault;
+pub(crate) use client::store::StoreProgram;
 pub use client::store::{
-    COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreProgram, StoreStep,
-    WatchBatch,
+    COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreStep, WatchBatch,
 };
-pub use client::{KvAnswer, KvClient, KvOperation, OPTIONAL_FUNCTIONS, execute, wrong_answer};
+pub use client::{KvAnswer, KvClient, KvOperation, execute, wrong_answer};
 pub use decode::DecodeError;
-pub use decode::datum::Datum;
+pub(crate) use decode::datum::Datum;
 pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
 #[cfg(unix)]
@@ -82,8 +79,9 @@ pub use generator::mix::Argument;
 pub use generator::settings::Settings;
 pub use generator::{Caller, Emphasis, Generator, WeightFactors};
 pub use invocation::{Completion, Invocation};
+pub(crate) use isolation::TransactionProof;
 pub use isolation::{
-    AnomalySummary, Dependency, IsolationResult, LevelVerdict, TransactionProof, TransactionVerdict,
+    AnomalySummary, Dependency, IsolationResult, LevelVerdict, TransactionVerdict,
 };
 pub use linearizable::Linearizable;
 pub use options::JudgeOptions;

@@ -403,7 +403,7 @@ impl Bugs {
     }
 
     /// Checks whether this bug of a layer is enabled.
-    pub fn has_layer(self, bug: LayerBug) -> bool {
+    pub(crate) fn has_layer(self, bug: LayerBug) -> bool {
         self.layers & bug.bit() != 0
     }
 

@@ -20,7 +20,7 @@ use crate::raft::Index;
 
 /// The size limit of a transaction's results, in bytes. Each value that the transaction appends to
 /// also counts towards the limit. The session table keeps the results for retries.
-pub const RESULT_BYTES_MAX: usize = 3 << 20;
+pub(crate) const RESULT_BYTES_MAX: usize = 3 << 20;
 
 impl Keys {
     /// Checks whether all conditions of a transaction hold.

@@ -44,7 +44,7 @@ use crate::encoding::{
 /// The target size of a block in bytes. A block ends with the record that reaches this size.
 pub(super) const BLOCK: usize = 64 << 10;
 /// The maximum size of a block: almost 64 KiB, plus the largest record.
-pub const BLOCK_MAX: usize = BLOCK + (6 << 20);
+pub(crate) const BLOCK_MAX: usize = BLOCK + (6 << 20);
 
 // The first byte of each kind of record.
 const HEAD: u8 = 1;

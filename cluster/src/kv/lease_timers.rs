@@ -21,7 +21,7 @@ const RETRY: u64 = 1_000_000;
 
 /// The deadlines of all leases on a leader. Times are in microseconds, on a monotonic clock.
 #[derive(Clone, Debug, Default)]
-pub struct LeaseTimers {
+pub(crate) struct LeaseTimers {
     /// For each lease, the index of its last renewal and its deadline.
     deadlines: BTreeMap<u64, (Index, u64)>,
     /// The leases at the last update; `None` if this node is not the leader.
@@ -31,7 +31,7 @@ pub struct LeaseTimers {
 
 impl LeaseTimers {
     /// Clears all deadlines. Called when this node loses leadership.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         *self = LeaseTimers::default();
     }
 
@@ -39,7 +39,7 @@ impl LeaseTimers {
     ///
     /// `now` is in microseconds. `self.known` holds the leases of the previous call, and is `None`
     /// on a new leader. A timer starts for each lease that was granted or renewed since then.
-    pub fn update(&mut self, store: &mut Store, now: u64) {
+    pub(crate) fn update(&mut self, store: &mut Store, now: u64) {
         let leases = &store.keys.leases.table;
         if self.known.as_ref().is_some_and(|known| known.ptr_eq(leases)) {
             return;
@@ -79,12 +79,12 @@ impl LeaseTimers {
     }
 
     /// Returns the time of the next deadline.
-    pub fn next(&self) -> Option<u64> {
+    pub(crate) fn next(&self) -> Option<u64> {
         self.next
     }
 
     /// Returns the leases that have expired, each with the index of its last renewal.
-    pub fn take_due(&mut self, now: u64) -> Vec<(u64, Index)> {
+    pub(crate) fn take_due(&mut self, now: u64) -> Vec<(u64, Index)> {
         let mut due = Vec::new();
         if self.next.is_none_or(|next| next > now) {
             return due;

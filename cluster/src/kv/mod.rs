@@ -49,21 +49,23 @@ use crate::bug::{Bug, Bugs, LayerBug, Mark};
 use crate::raft::{Entry, Index, Payload};
 pub use command::{Action, Command};
 pub use digest::Digests;
-pub use execution::RESULT_BYTES_MAX;
-pub use export::BLOCK_MAX;
+pub(crate) use execution::RESULT_BYTES_MAX;
+pub(crate) use export::BLOCK_MAX;
 use keys::Keys;
-pub use lease_timers::LeaseTimers;
-pub use range::{KeyRange, RANGE_KEYS_MAX, RangeRead, RangeResult};
+pub(crate) use lease_timers::LeaseTimers;
+pub use range::RangeResult;
+pub(crate) use range::{KeyRange, RangeRead};
+pub use recent::Change;
 use recent::RecentChanges;
-pub use recent::{Change, ChangeBatch, TooOld};
+pub(crate) use recent::{ChangeBatch, TooOld};
 use sessions::{Lookup, Sessions};
-pub use stored_value::StoredValue;
+pub(crate) use stored_value::StoredValue;
 pub use transaction::{
     Condition, Operation, OperationResult, Test, Transaction, TransactionResult,
 };
 
 /// The maximum size of a key in bytes.
-pub const KEY_MAX: usize = 4 << 10;
+pub(crate) const KEY_MAX: usize = 4 << 10;
 /// The maximum size of a value in bytes.
 pub const VALUE_MAX: usize = 1 << 20;
 
@@ -184,7 +186,7 @@ impl Store {
     }
 
     /// Returns the number of leases.
-    pub fn lease_count(&self) -> usize {
+    pub(crate) fn lease_count(&self) -> usize {
         self.keys.leases.table.len()
     }
 
@@ -199,7 +201,7 @@ impl Store {
     }
 
     /// Returns which deliberate bugs were reached or triggered since the last call.
-    pub fn take_marks(&mut self) -> Vec<(Bug, Mark)> {
+    pub(crate) fn take_marks(&mut self) -> Vec<(Bug, Mark)> {
         std::mem::take(&mut self.marks)
     }
 

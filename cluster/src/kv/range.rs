@@ -10,7 +10,7 @@ use super::stored_value::StoredValue;
 use crate::encoding::{put_field, put_length, take_field, take_length};
 
 /// The maximum number of keys in the result of a range.
-pub const RANGE_KEYS_MAX: usize = 4096;
+pub(crate) const RANGE_KEYS_MAX: usize = 4096;
 /// The soft size limit of a result, in bytes. No keys are added once it is reached.
 pub(super) const RANGE_BYTES: usize = 1 << 20;
 

@@ -28,13 +28,13 @@ use super::Answer;
 use crate::raft::Index;
 
 /// The maximum number of open sessions.
-pub const SESSIONS_MAX: usize = 4096;
+pub(crate) const SESSIONS_MAX: usize = 4096;
 /// The maximum number of stored answers for each session.
-pub const ANSWERS_MAX: usize = 1024;
+pub(crate) const ANSWERS_MAX: usize = 1024;
 /// The maximum size of the values in the stored answers of a session, in bytes.
-pub const SESSION_BYTES_MAX: usize = 4 << 20;
+pub(crate) const SESSION_BYTES_MAX: usize = 4 << 20;
 /// The maximum size of the values in the stored answers of all sessions, in bytes.
-pub const TOTAL_BYTES_MAX: usize = 64 << 20;
+pub(crate) const TOTAL_BYTES_MAX: usize = 64 << 20;
 
 /// The sessions of all clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -155,12 +155,12 @@ impl Sessions {
     }
 
     /// Returns the number of open sessions.
-    pub fn open_count(&self) -> usize {
+    pub(crate) fn open_count(&self) -> usize {
         self.table.len()
     }
 
     /// Returns the number of sessions evicted so far.
-    pub fn evicted_count(&self) -> u64 {
+    pub(crate) fn evicted_count(&self) -> u64 {
         self.evicted
     }
 }

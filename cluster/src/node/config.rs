@@ -14,13 +14,13 @@ use crate::wal::SEGMENT_MIN;
 
 /// The maximum size of a request in bytes. Larger requests are rejected by the transport, without a
 /// typed error.
-pub const REQUEST_MAX: usize = 16 << 20;
+pub(crate) const REQUEST_MAX: usize = 16 << 20;
 
 /// How many received frames may wait for the relays, and for the shards.
 pub(crate) const FRAME_QUEUE: usize = 256;
 /// The maximum time that a request may wait in a node. Also the default for requests without a
 /// timeout.
-pub const DEADLINE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(10);
 
 /// The default and maximum value of [`Config::message_size`].
 const MESSAGE_MAX: usize = 1 << 20;

@@ -61,7 +61,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-pub use config::{Config, DEADLINE_MAX, Options, REQUEST_MAX};
+pub use config::{Config, Options};
 pub use process::{Addresses, run, run_with};
 
 use crate::advice::{self, REPLACE_THIS};
@@ -71,7 +71,7 @@ pub(crate) use transport::connect;
 
 use crate::bug_counters::BugCounters;
 use crate::kv::Store;
-pub use crate::kv::{KEY_MAX, VALUE_MAX};
+pub use crate::kv::VALUE_MAX;
 use crate::raft::{self, Configuration, Index, Limits, NodeId, Raft};
 use crate::snapshot::{SnapshotError, SnapshotFiles};
 use crate::wal::{Disk, WalError};
@@ -150,29 +150,6 @@ pub enum NodeError {
     /// A gRPC server stopped unexpectedly.
     #[error("the node stops because a server ended: {0}")]
     Server(String),
-}
-
-impl NodeError {
-    /// Returns the exit code of the process.
-    ///
-    /// The code is 1 for errors that the user can correct. The other codes come from `sysexits.h`.
-    /// 65 (EX_DATAERR) means that the log is damaged, or that this node ID is registered with a
-    /// different data directory. 74 (EX_IOERR) means that the log can no longer be written. 78
-    /// (EX_CONFIG) means that the node is not a member. 70 (EX_SOFTWARE) means that a server ended.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            NodeError::Wal(WalError::Damaged { .. } | WalError::WrongNode { .. })
-            | NodeError::Snapshot(SnapshotError::Damaged { .. })
-            | NodeError::Stranger { .. } => 65,
-            NodeError::Storage(_) => 74,
-            NodeError::Config(_)
-            | NodeError::Start(_)
-            | NodeError::Wal(_)
-            | NodeError::Snapshot(_) => 1,
-            NodeError::Server(_) => 70,
-            NodeError::Removed { .. } => 78,
-        }
-    }
 }
 
 /// Calls [`serve_with`] with the default [`Options`].

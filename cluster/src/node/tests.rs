@@ -311,16 +311,14 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
             serve(config, disk, listeners, || Ok(()), stop).await
         })
     };
-    let is_damage =
-        |error: NodeError| (error.exit_code() == 65).then(|| error.to_string()).unwrap();
 
     disk.put(name, bytes);
     let thread = std::thread::scope(|scope| scope.spawn(refused).join().unwrap());
-    assert!(is_damage(thread.unwrap_err()).contains("is damaged"));
+    assert!(thread.unwrap_err().to_string().contains("is damaged"));
 
     disk.remove(name).unwrap();
     let thread = std::thread::scope(|scope| scope.spawn(refused).join().unwrap());
-    assert!(is_damage(thread.unwrap_err()).contains("the log begins after entry"));
+    assert!(thread.unwrap_err().to_string().contains("the log begins after entry"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -345,7 +343,6 @@ async fn a_node_whose_log_fails_says_unknown_and_ends() {
 
     let error = node.thread.join().unwrap().unwrap_err();
     assert!(matches!(error, NodeError::Storage(_)), "{error}");
-    assert_eq!(error.exit_code(), 74, "74 is EX_IOERR");
 }
 
 #[tokio::test(start_paused = true)]

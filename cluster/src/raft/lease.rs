@@ -85,7 +85,7 @@ impl Raft {
 
     /// Checks whether lease reads are enabled. If so, this node refuses to vote while a lease that
     /// it has confirmed may be valid.
-    pub fn keeps_leases(&self) -> bool {
+    pub(crate) fn keeps_leases(&self) -> bool {
         self.config.lease.is_some()
     }
 

@@ -153,6 +153,7 @@ pub use event::{
     Timer,
 };
 pub use limits::{Lease, Limits};
-pub use message::{Body, Entry, Hint, Index, Message, NodeId, Payload, Position, Term};
+pub(crate) use message::Hint;
+pub use message::{Body, Entry, Index, Message, NodeId, Payload, Position, Term};
 pub use node::Raft;
 pub use quorum::{Change, Configuration};

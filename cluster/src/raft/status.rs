@@ -48,7 +48,7 @@ impl Raft {
     }
 
     /// Returns the log index of the active configuration; 0 for the initial configuration.
-    pub fn configured_at(&self) -> Index {
+    pub(crate) fn configured_at(&self) -> Index {
         self.membership.newest().0
     }
 

@@ -71,7 +71,8 @@ mod story;
 pub(crate) mod words;
 mod world;
 
-pub use actions::{Action, Direction, MembershipRequest, Target, Timed};
+pub(crate) use actions::Direction;
+pub use actions::{Action, Target, Timed};
 pub use clients::{ClientEvent, Kind};
 pub use oracle::{Facts, Promise, Violation};
 pub use requests::Call;
@@ -88,7 +89,7 @@ pub const MS: Time = 1000;
 /// One second.
 pub const SECOND: Time = 1000 * MS;
 /// The length of an episode, unless the run is shorter.
-pub const EPISODE: Time = 60 * SECOND;
+pub(crate) const EPISODE: Time = 60 * SECOND;
 /// The minimum length of an episode, so that it has both phases.
 pub const SHORTEST: Time = 10 * SECOND;
 
@@ -137,7 +138,7 @@ impl Layers {
 /// The maximum number of nodes at the start.
 pub const NODES_MAX: u64 = 7;
 /// The maximum number of nodes that may join later.
-pub const SPARES: u64 = 2;
+pub(crate) const SPARES: u64 = 2;
 /// The maximum number of nodes in total.
 const ALL_NODES_MAX: usize = (NODES_MAX + SPARES) as usize;
 

@@ -28,7 +28,7 @@ use crate::kv::Store;
 use crate::raft::{Position, Snapshot};
 use crate::wal::Disk;
 pub(crate) use file::Offer;
-pub use writer::RateLimiter;
+pub(crate) use writer::RateLimiter;
 
 /// The name of this node's own snapshot while it is being written.
 const TEMPORARY_NAME: &str = "snapshot.tmp";

@@ -24,7 +24,7 @@ use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::Batch;
 
 /// The maximum number of batches queued for the log's thread.
-pub const QUEUE_BATCHES: usize = 4096;
+pub(crate) const QUEUE_BATCHES: usize = 4096;
 
 /// The progress of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl Wal {
     }
 
     /// Returns which deliberate bugs were reached or triggered since the last call.
-    pub fn take_marks(&self) -> Vec<(Bug, Mark)> {
+    pub(crate) fn take_marks(&self) -> Vec<(Bug, Mark)> {
         std::mem::take(&mut self.shared.queue().marks)
     }
 

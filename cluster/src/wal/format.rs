@@ -39,9 +39,9 @@ pub const FORMAT: u32 = 3;
 /// The oldest version that can still be read. It lacks item kinds 6 to 8.
 const OLDEST_FORMAT: u32 = 1;
 /// The size of a segment header in bytes.
-pub const SEGMENT_HEADER_SIZE: usize = 64;
+pub(crate) const SEGMENT_HEADER_SIZE: usize = 64;
 /// The size of a record's header in bytes.
-pub const RECORD_HEADER_SIZE: usize = 16;
+pub(crate) const RECORD_HEADER_SIZE: usize = 16;
 /// The size of a record that contains only a seal.
 pub(super) const SEAL_SIZE: usize = RECORD_HEADER_SIZE + 1;
 /// The size of a record that contains only a compaction.

@@ -38,7 +38,7 @@ mod full_tests;
 #[cfg(test)]
 mod memory;
 mod next_segment;
-pub mod policy;
+pub(crate) mod policy;
 mod reaper;
 mod recovery;
 mod replay;
@@ -49,16 +49,17 @@ mod timing;
 
 use std::io;
 
-pub use commit::{AppendError, Progress, QUEUE_BATCHES, Wal, WalMetrics};
-pub use disk::{Directory, Disk, DiskFile};
-pub use format::{FORMAT, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
-#[cfg(test)]
-pub(crate) use memory::MemoryDisk;
-pub use recovery::RecoveryReport;
+pub use commit::{Progress, Wal};
+pub(crate) use disk::DiskFile;
+pub use disk::{Directory, Disk};
+pub use format::FORMAT;
+pub(crate) use recovery::RecoveryReport;
 pub(crate) use recovery::{Scan, is_segment, scan};
-pub use replay::RecoveredLog;
-pub use segments::SEGMENT_MIN;
+pub(crate) use replay::RecoveredLog;
+pub(crate) use segments::SEGMENT_MIN;
 pub(crate) use timing::{SyncTimer, duration_histogram};
+#[cfg(test)]
+pub(crate) use {commit::AppendError, format::SEGMENT_HEADER_SIZE, memory::MemoryDisk};
 
 /// Why the log cannot be opened.
 #[derive(Debug, thiserror::Error)]

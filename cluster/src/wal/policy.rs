@@ -23,18 +23,16 @@ use crate::bug::{Bug, Bugs};
 
 /// The operation during which the error occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskOperation {
+pub(crate) enum DiskOperation {
     /// Preparing a segment for later use.
     PrepareSegment,
-    /// Writing a record.
-    Write,
     /// Syncing a record.
     Sync,
 }
 
 /// The reaction to a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reaction {
+pub(crate) enum Reaction {
     /// Never write again.
     Stop,
     /// Keep the queued batches, and try again later.
@@ -46,7 +44,7 @@ pub enum Reaction {
 }
 
 /// Decides how to react to a disk error, given the operation that failed and the enabled bugs.
-pub fn react(operation: DiskOperation, error: ErrorKind, bugs: Bugs) -> Reaction {
+pub(crate) fn react(operation: DiskOperation, error: ErrorKind, bugs: Bugs) -> Reaction {
     match operation {
         DiskOperation::PrepareSegment if is_full(error) => {
             if bugs.has(Bug::EnospcAck) {
@@ -56,9 +54,7 @@ pub fn react(operation: DiskOperation, error: ErrorKind, bugs: Bugs) -> Reaction
             }
         }
         DiskOperation::Sync if bugs.has(Bug::FsyncRetry) => Reaction::Again,
-        DiskOperation::PrepareSegment | DiskOperation::Write | DiskOperation::Sync => {
-            Reaction::Stop
-        }
+        DiskOperation::PrepareSegment | DiskOperation::Sync => Reaction::Stop,
     }
 }
 
@@ -78,7 +74,6 @@ mod tests {
             assert_eq!(react(DiskOperation::PrepareSegment, error, Bugs::NONE), Reaction::Wait);
         }
         for error in full.into_iter().chain([ErrorKind::Other, ErrorKind::PermissionDenied]) {
-            assert_eq!(react(DiskOperation::Write, error, Bugs::NONE), Reaction::Stop);
             assert_eq!(react(DiskOperation::Sync, error, Bugs::NONE), Reaction::Stop);
         }
         assert_eq!(

@@ -31,7 +31,7 @@ use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::{Batch, HardState};
 
 /// The minimum size of a segment. Smaller ones would contain little more than their header.
-pub const SEGMENT_MIN: u64 = 512;
+pub(crate) const SEGMENT_MIN: u64 = 512;
 /// The maximum payload of a record in bytes, and thus of a single sync.
 const PAYLOAD_MAX: usize = 1 << 20;
 /// How many bytes after the last record are zeroed again whenever the log is opened.

@@ -24,7 +24,6 @@ pub mod registry;
 mod shutdown;
 mod traffic;
 
-pub use disks::NodeReply;
 pub use forms::SmallForm;
 pub use own::{OwnClass, OwnClasses};
 pub use partition::PeerScope;

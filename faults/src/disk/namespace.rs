@@ -172,7 +172,7 @@ pub(crate) fn set(file: &str, text: &str) -> nix::Result<()> {
 ///
 /// # Errors
 /// If FUSE is missing or the mount is not permitted.
-pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
+pub(crate) fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_RDWR | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
     let device = open("/dev/fuse", flags, Mode::empty())?;
     let uid = nix::unistd::geteuid();

@@ -12,7 +12,7 @@ pub(crate) use claims::DISK_NEEDS;
 pub use claims::{Budget, Capability, Load};
 pub use context::Context;
 pub use kinds::NodeKind;
-pub use plans::ActivePlans;
+pub(crate) use plans::ActivePlans;
 
 use crate::entry::Entry;
 use crate::environment::Environment;

@@ -15,8 +15,10 @@ mod moment;
 pub(crate) mod names;
 mod played;
 
+pub(crate) use catalog::MomentRecord;
 pub(crate) use catalog::WantedMoment;
-pub use catalog::{Catalog, Growth, MomentRecord};
-pub use log::{Exploration, MomentLog};
+pub use catalog::{Catalog, Growth};
+pub(crate) use log::Exploration;
+pub use log::MomentLog;
 pub use moment::{Aim, Moment};
 pub use played::PlayMemory;

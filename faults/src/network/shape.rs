@@ -76,7 +76,7 @@ impl PartitionShape {
 
     /// Returns the smallest cluster on which the shape has an effect.
     #[must_use]
-    pub fn least_nodes(self) -> usize {
+    pub(crate) fn least_nodes(self) -> usize {
         match self {
             Self::MajoritiesRing | Self::Bridge | Self::Split | Self::NoMajority => 3,
             Self::MinorityThird => 4,

@@ -45,7 +45,8 @@ mod tests;
 mod traffic;
 
 pub use crate::environment::{Disturbance, PacketCounts, Packets};
-pub use capture::{CAPTURE_LIMIT_BYTES, CaptureTotals};
+pub use capture::CAPTURE_LIMIT_BYTES;
+pub(crate) use capture::CaptureTotals;
 pub use containers::{Container, Uplinks, add_uplinks};
 pub(crate) use detours::RELAY_TTL;
 pub use parts::{Layout, MAIN_PART, OtherParts, PartReply, PartRequest, Reception};

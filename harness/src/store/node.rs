@@ -206,7 +206,7 @@ mod tests {
         assert_eq!((config.segment_size, config.snapshot_entries), (4 << 20, 200));
         // With a snapshot seed, the tail depends on whether the number of the node is even.
         assert_eq!((config.snapshot_tail, config.lease_drift_ppm), (Some(2), Some(300)));
-        assert!(config.bugs.has(Bug::LocalRead));
+        assert!(config.bugs.has(cluster::bug::Bug::LocalRead));
         assert_eq!(config.marks, Some("/tmp/marks".into()));
         assert_eq!((config.heartbeat.as_millis(), config.election.as_millis()), (100, 300));
     }

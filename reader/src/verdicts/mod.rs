@@ -29,19 +29,27 @@ pub mod judging;
 pub mod migrate;
 pub mod trials;
 
+pub use checks::coverage;
 pub use checks::coverage::classes::ClassTests;
+pub use checks::limits::can_fail_from_missing_file;
 pub use checks::planted::planted;
 pub use checks::raft::RaftRules;
-pub use checks::revisions::{name_lease_bug, revisions};
+pub(crate) use checks::revisions::name_lease_bug;
+pub use checks::revisions::revisions;
 pub use checks::shards::ShardComparison;
-pub use checks::{coverage, limits::can_fail_from_missing_file};
+#[cfg(test)]
+pub(crate) use document::NodeRole;
+pub(crate) use document::RaftRule;
 pub use document::{
-    Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
-    HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
-    UnknownKey, VerdictDocument, Violation,
+    Blocked, Check, Coverage, Mark, OutcomeCounts, Seconds, Step, VerdictDocument, Violation,
 };
-pub use document::{CheckName, RaftRule, Reason};
+pub use document::{CheckName, Reason};
+pub(crate) use document::{
+    Dependency, Earlier, EventPositions, Explanation, FaultCoverage, HarnessFacts, OperationRow,
+    OutcomeKind, Overlap, UnknownKey,
+};
 pub(crate) use document::{fact, named_nodes};
+pub use evidence::facts::is_handover;
+pub use evidence::injection;
 pub use evidence::injection::detail;
-pub use evidence::{facts::is_handover, injection};
 pub use records::values::verdict::Verdict;

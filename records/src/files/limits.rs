@@ -69,8 +69,8 @@ mod tests {
         let limits = [Limit::OutsideData, Limit::Disk(Limitation::NoSpace)];
         let notes = limits.map(|limit| LimitNote::of_run(limit, ""));
         notes.iter().for_each(|note| note.append_to(&path).unwrap());
-        let lines = crate::read_lines(&std::fs::read(path).unwrap()[..]).unwrap();
-        assert_eq!(lines, Some((json!({"limits": 1}), notes.to_vec())));
+        let lines = LineFile::new(path, "limits", 1).read::<LimitNote>();
+        assert_eq!(lines.present().unwrap().0, notes);
         assert_eq!(json!(limits), json!(["outside-data", "no-space"]));
     }
 }

@@ -7,15 +7,12 @@
 //! the clients saw.
 
 use super::ResultsError;
-use super::line_file::parse;
-use super::line_reader::LineReader;
 use super::writing::start_file;
 use crate::values::secrets::Secrets;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::fs::File;
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::path::Path;
 
 /// A shared file of JSON values, one per line. Secrets in the values are masked.
@@ -75,36 +72,5 @@ impl JsonLines {
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.state.lock().failure.clone()
-    }
-}
-
-/// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
-/// killed writer can leave.
-///
-/// Returns `None` if not even the header is complete.
-///
-/// # Errors
-/// When the file cannot be read or a complete line is malformed or longer than 64 MiB. The error names the line.
-pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
-    file: impl BufRead,
-) -> Result<Option<(H, Vec<T>)>, String> {
-    let mut lines = LineReader::new(file);
-    let Some(header) = next_value(&mut lines)? else { return Ok(None) };
-
-    let mut values = Vec::new();
-    while let Some(value) = next_value(&mut lines)? {
-        values.push(value);
-    }
-    Ok(Some((header, values)))
-}
-
-fn next_value<T: DeserializeOwned>(
-    lines: &mut LineReader<impl BufRead>,
-) -> Result<Option<T>, String> {
-    match lines.next_line().map_err(|error| error.to_string())? {
-        Some(line) if line.has_newline => {
-            parse(line).map(Some).map_err(|why| format!("line {}: {why}", line.number))
-        }
-        _ => Ok(None),
     }
 }

@@ -39,7 +39,7 @@ impl Line {
 }
 
 /// Reads lines of any length, and keeps at most [`LONGEST_LINE_BYTES`] of each.
-pub struct LineReader<R = BufReader<File>> {
+pub(crate) struct LineReader<R = BufReader<File>> {
     input: R,
     /// Moves the input past zeros that need not be read, and returns their number.
     skip_hole: fn(&mut R) -> u64,
@@ -47,19 +47,19 @@ pub struct LineReader<R = BufReader<File>> {
 }
 
 impl LineReader {
-    pub fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let input = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
         Ok(Self { skip_hole, ..Self::new(input) })
     }
 }
 
 impl<R: BufRead> LineReader<R> {
-    pub fn new(input: R) -> Self {
+    pub(crate) fn new(input: R) -> Self {
         Self { input, skip_hole: |_| 0, line: Line::default() }
     }
 
     /// Returns the next line, or `None` at the end of the input.
-    pub fn next_line(&mut self) -> io::Result<Option<&Line>> {
+    pub(crate) fn next_line(&mut self) -> io::Result<Option<&Line>> {
         let line = &mut self.line;
         line.offset = line.end();
         line.number += 1;
@@ -100,7 +100,7 @@ impl<R: BufRead> LineReader<R> {
     }
 
     /// Returns the line that was read last.
-    pub fn line(&self) -> &Line {
+    pub(crate) fn line(&self) -> &Line {
         &self.line
     }
 }

@@ -27,7 +27,7 @@ impl Deployment {
     ///
     /// # Errors
     /// Something is still running.
-    pub fn stop_blocking(&self, grace: Duration) -> Result<Stopped, DeployError> {
+    pub(crate) fn stop_blocking(&self, grace: Duration) -> Result<Stopped, DeployError> {
         self.inner.active_faults.lock().is_stopping = true;
         self.prepare_stop(grace / 2);
         self.inner.stop(grace)

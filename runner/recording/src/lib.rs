@@ -10,7 +10,7 @@
 pub mod calls;
 pub mod exchanges;
 mod fault_phase;
-pub mod live_recovery;
+pub(crate) mod live_recovery;
 pub mod logs;
 pub mod network;
 mod process_stat;

@@ -92,19 +92,4 @@ impl Plan {
             None => typed,
         }
     }
-
-    /// Returns the system's own name, or its name in the plan if the system is unavailable.
-    #[must_use]
-    pub fn system_name(&self) -> String {
-        self.clone()
-            .load_system()
-            .map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
-    }
-
-    /// Returns how the nodes are named in the system's own messages and logs, if the names differ from those in the
-    /// report.
-    #[must_use]
-    pub fn node_names(&self) -> Option<&'static str> {
-        self.known_profile()?.nodes.names
-    }
 }

@@ -10,7 +10,7 @@ use workloads::BoxFuture;
 
 /// Takes a backup, restores it as a new cluster, and reads that cluster. The error is any outcome but
 /// [`RestoreOutcome::Restored`]. No process or file is left when the future completes or is dropped.
-pub type TryBackup =
+pub(crate) type TryBackup =
     for<'a> fn(BackupTrial<'a>) -> BoxFuture<'a, Result<RestoredState, RestoreOutcome>>;
 
 /// The settings of one backup and its restore.

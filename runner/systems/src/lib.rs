@@ -51,7 +51,8 @@ mod workplace;
 
 pub use administrator::{Administrator, AdministratorView, Change};
 pub use administrator::{HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader};
-pub use backups::{BackupTrial, RestoredState, TryBackup};
+pub(crate) use backups::TryBackup;
+pub use backups::{BackupTrial, RestoredState};
 pub use bugs::{BugCount, SeededBug};
 pub use catalog::Catalog;
 pub use claims::{FaultProfile, Recovery};

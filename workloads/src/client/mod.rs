@@ -23,7 +23,7 @@ use std::time::Duration;
 
 /// The operations that a key-value system may lack. Reads and writes are required, because a run without them shows
 /// nothing.
-pub const OPTIONAL_FUNCTIONS: [&str; 2] = ["cas", "delete"];
+pub(crate) const OPTIONAL_FUNCTIONS: [&str; 2] = ["cas", "delete"];
 
 /// The maximum length of a message in the history, in characters.
 const MESSAGE_LIMIT: usize = 200;

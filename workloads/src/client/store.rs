@@ -22,7 +22,8 @@ pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
 /// Performs an operation as a sequence of store calls. The answer has the same form as in
 /// `history.jsonl`.
-pub type StoreProgram = for<'a> fn(&'a mut dyn Store, &'a Invocation) -> StoreFuture<'a, Value>;
+pub(crate) type StoreProgram =
+    for<'a> fn(&'a mut dyn Store, &'a Invocation) -> StoreFuture<'a, Value>;
 
 /// A client of a store. All calls share the deadline of the current operation, and fail once it has
 /// passed.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// A JSON value other than null. The generators of this crate only write integers. Other values come from foreign
 /// histories and are compared by their canonical text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Datum {
+pub(crate) enum Datum {
     /// An integer.
     Integer(i64),
     /// Any other JSON value, as compact text with sorted keys.
@@ -18,7 +18,7 @@ pub enum Datum {
 impl Datum {
     /// Converts a JSON value. Returns `None` for null.
     #[must_use]
-    pub fn from_json(value: &Value) -> Option<Self> {
+    pub(crate) fn from_json(value: &Value) -> Option<Self> {
         match value {
             Value::Null => None,
             _ => Some(

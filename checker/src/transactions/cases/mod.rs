@@ -46,11 +46,6 @@ impl Cases {
         keys
     }
 
-    /// Returns whether the cycle of an anomaly exists only in some orders of the writes.
-    pub fn has_several(&self, anomaly: &Anomaly) -> bool {
-        self.of(anomaly).len() > 1 || anomaly.kind == AnomalyKind::CyclicVersions
-    }
-
     pub(super) fn push(&mut self, finding: Finding) {
         self.0.push(finding);
     }

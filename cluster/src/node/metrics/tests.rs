@@ -14,8 +14,9 @@ use tokio::time::{sleep, timeout};
 
 use super::LeaderChanges;
 use super::disk::{DiskProbe, DiskUsage};
+use crate::kv::KEY_MAX;
 use crate::node::server::monitoring::CONNECTIONS_MAX;
-use crate::node::{Config, KEY_MAX, Listeners, Listening, Options, serve_with};
+use crate::node::{Config, Listeners, Listening, Options, serve_with};
 use crate::proto::admin_client::AdminClient;
 use crate::proto::kv_client::KvClient;
 use crate::proto::{

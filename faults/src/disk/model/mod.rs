@@ -290,7 +290,7 @@ impl Tree {
     ///
     /// # Errors
     /// `ENOENT`, `ENOTDIR`, `ENOTEMPTY`.
-    pub fn remove_directory(&mut self, directory: u64, name: &str) -> Result<(), Errno> {
+    pub(crate) fn remove_directory(&mut self, directory: u64, name: &str) -> Result<(), Errno> {
         if !self.names(self.lookup(directory, name)?)?.is_empty() {
             return Err(Errno::ENOTEMPTY);
         }

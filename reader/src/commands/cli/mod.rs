@@ -7,9 +7,11 @@ pub mod text;
 mod values;
 
 pub use parse::parse;
-pub use report::{ReportArgs, ReportKind};
+pub use report::ReportArgs;
+pub(crate) use report::ReportKind;
+pub(crate) use values::FormatArg;
+pub use values::OutputArgs;
 pub use values::budget;
-pub use values::{FormatArg, OutputArgs};
 
 use super::latest::LATEST;
 use crate::verdicts::judging::CheckOptions;

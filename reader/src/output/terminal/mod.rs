@@ -40,8 +40,10 @@ use style::Style;
 use view::ClusterScreen;
 
 pub use log::show_log;
-pub use output::{annotate, protect_colours, to_stderr, to_stdout};
-pub use output::{print_value, stream_to_stdout};
+pub use output::print_value;
+pub(crate) use output::stream_to_stdout;
+pub(crate) use output::{annotate, protect_colours};
+pub use output::{to_stderr, to_stdout};
 
 /// The minimum interval between redraws of the live line.
 const REDRAW: Duration = Duration::from_millis(100);
@@ -325,7 +327,7 @@ fn detail_lines(failure: &Failure) -> impl Iterator<Item = String> {
 }
 
 /// Makes panics print one sentence. With `RUST_BACKTRACE` set, a backtrace is printed too.
-pub fn install_panic_hook() {
+pub(crate) fn install_panic_hook() {
     std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
         let said = payload

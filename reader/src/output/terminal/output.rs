@@ -34,7 +34,7 @@ static IS_VIEW_DRAWN: AtomicBool = AtomicBool::new(false);
 
 /// Makes the colours of `Style` differ from all colours in quoted text. From then on, coloured text must be printed
 /// through this module.
-pub fn protect_colours() {
+pub(crate) fn protect_colours() {
     COLOUR_KEY.get_or_init(|| RandomState::new().hash_one(0).to_string());
 }
 
@@ -95,7 +95,7 @@ pub fn to_stdout(text: &str) -> Result<(), Failure> {
 }
 
 /// Like [`to_stdout`], for one part of a long output. Returns false once the pipe is closed.
-pub fn stream_to_stdout(text: &str) -> Result<bool, Failure> {
+pub(crate) fn stream_to_stdout(text: &str) -> Result<bool, Failure> {
     write_if_open(&inert(text))
 }
 
@@ -103,7 +103,7 @@ pub fn stream_to_stdout(text: &str) -> Result<bool, Failure> {
 ///
 /// # Errors
 /// As [`to_stdout`].
-pub fn annotate(commands: &str) -> Result<(), Failure> {
+pub(crate) fn annotate(commands: &str) -> Result<(), Failure> {
     write_stdout(commands)
 }
 

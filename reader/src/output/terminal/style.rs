@@ -93,7 +93,7 @@ impl Style {
 
     /// Returns the text in yellow, for unknown results.
     #[must_use]
-    pub fn uncertain(&self, text: &str) -> String {
+    pub(crate) fn uncertain(&self, text: &str) -> String {
         self.paint("33;1", text)
     }
 
@@ -105,7 +105,7 @@ impl Style {
 
     /// Returns the text dimmed, for context.
     #[must_use]
-    pub fn dim(&self, text: &str) -> String {
+    pub(crate) fn dim(&self, text: &str) -> String {
         self.paint("2", text)
     }
 

@@ -28,7 +28,7 @@ const MAX_UNDECIDED: usize = 3;
 /// How many lines a reader is assumed to see at once.
 const SCREEN_LINES: usize = 25;
 /// The indentation of every line that is not a status line.
-pub const INDENT: &str = "             ";
+pub(crate) const INDENT: &str = "             ";
 
 /// What a summary shows in addition to the verdict document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -90,7 +90,7 @@ fn are_stale_reads_after_pause(revisions: &[Revision], injections: &[Injection])
 }
 
 /// Adds `bug`, a known bug of the tested version, to the message of a check that found a lease or lock ending early.
-pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
+pub(crate) fn name_lease_bug(checks: &mut [Check], bug: &str) {
     let early = Some(Reason::Broken(Rule::LeaseEndedEarly));
     for check in checks.iter_mut().filter(|check| check.reason() == early) {
         add_known_bug(check, bug);

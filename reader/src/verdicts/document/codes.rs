@@ -83,7 +83,7 @@ impl Reason {
         }
     }
 
-    pub fn from_code(code: &str) -> Option<Self> {
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
         let broken = Rule::from_code(code).map(Self::Broken);
         broken.or_else(|| Self::deserialize(json!(code)).ok())
     }

@@ -3,7 +3,8 @@
 mod codes;
 pub(crate) mod fact;
 
-pub use codes::{CheckName, RaftRule, Reason};
+pub(crate) use codes::RaftRule;
+pub use codes::{CheckName, Reason};
 
 use super::failures::{DistinctFailure, failures_of, with_ids};
 use fact::{FactKey, OTHER_FAILURES, SYMPTOM};
@@ -172,7 +173,7 @@ impl Check {
     }
 
     /// Returns the name, if the harness knows it.
-    pub fn known_name(&self) -> Option<CheckName> {
+    pub(crate) fn known_name(&self) -> Option<CheckName> {
         CheckName::from_code(&self.name)
     }
 

@@ -45,7 +45,7 @@ const CODES: [(FailureKind, &str); 9] = [
 
 impl FailureKind {
     pub const LOST_WRITE: Self = Self::Reason(Reason::Broken(Rule::LostWrite));
-    pub const ILLEGAL_ORDER: Self = Self::Reason(Reason::IllegalOrder);
+    pub(crate) const ILLEGAL_ORDER: Self = Self::Reason(Reason::IllegalOrder);
 
     /// Returns whether this is a wrong answer of an unknown kind. Such an answer may be a loss.
     pub(crate) fn is_untold(&self) -> bool {

@@ -21,7 +21,7 @@ pub(crate) mod signature;
 mod tests;
 
 pub(crate) use crash::without_details;
-pub use crash_output::CrashOutput;
+pub(crate) use crash_output::CrashOutput;
 pub use kind::FailureKind;
 pub(super) use last_words::is_of_network;
 pub use reach::Reach;

@@ -30,7 +30,7 @@ const NEW_FILE_HINT: &str = "name a new file, such as `--certificate order.jsonl
 ///
 /// # Errors
 /// When the file exists and is not a certificate, or when the path means standard output.
-pub fn check_writable(path: &Path) -> Result<(), Failure> {
+pub(crate) fn check_writable(path: &Path) -> Result<(), Failure> {
     let name = path.display();
     if path.as_os_str() == STDIN {
         return Err(Failure::usage(
@@ -51,7 +51,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// When the file cannot be removed.
-pub fn remove_old(path: &Path) -> Result<(), Failure> {
+pub(crate) fn remove_old(path: &Path) -> Result<(), Failure> {
     match existing_file(path) {
         ExistingFile::Certificate => Confined::entry(path).remove().map_err(|e| {
             let name = path.display();

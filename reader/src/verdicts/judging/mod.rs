@@ -21,7 +21,6 @@ pub mod shortfall;
 mod stocktaking;
 mod streamed;
 
-pub use super::evidence::FurtherRecords;
 pub(crate) use figures::counts;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
@@ -29,8 +28,9 @@ pub(crate) use load::recorded_directory;
 pub use load::{CheckInput, original_directory, read_plan};
 pub use load::{locate, read_cluster_events};
 pub use memory::resident as resident_bytes;
-pub use model::{model_flag, try_model};
-pub use open::STDIN;
+pub(crate) use model::model_flag;
+pub use model::try_model;
+pub(crate) use open::STDIN;
 
 use super::checks::coverage;
 use super::checks::power::note_unseen_answers;

@@ -82,7 +82,7 @@ pub(super) fn brief_effects(
 }
 
 /// Returns the flag that names the model of a verdict, after a space. Empty if there is no model.
-pub fn model_flag(document: &VerdictDocument) -> String {
+pub(crate) fn model_flag(document: &VerdictDocument) -> String {
     let path = document.checks.first().and_then(|check| check.get_str(MODEL));
     path.map(|path| format!(" --model {}", shell_path(path))).unwrap_or_default()
 }

@@ -9,7 +9,7 @@ use recording::logs::Inotify;
 use std::path::Path;
 
 /// The path at which all SDKs look for the library.
-pub const LIBRARY: &str = "/usr/lib/libvoidstar.so";
+pub(crate) const LIBRARY: &str = "/usr/lib/libvoidstar.so";
 
 /// A watch on a library that exists.
 pub struct LibraryWatch {

@@ -10,7 +10,8 @@
 mod library;
 mod tail;
 
-pub use library::{LIBRARY, LibraryWatch};
+pub(crate) use library::LIBRARY;
+pub use library::LibraryWatch;
 pub use tail::{LINE_LIMIT_BYTES, Tail};
 
 use super::Settings;

@@ -76,7 +76,11 @@ impl Deployment {
     ///
     /// # Errors
     /// The node has no simulated disk, or the disk does not answer in time.
-    pub fn request_disk(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, DeployError> {
+    pub(crate) fn request_disk(
+        &self,
+        node: NodeId,
+        order: DiskCommand,
+    ) -> Result<DiskReply, DeployError> {
         if matches!(
             order,
             DiskCommand::FailSync | DiskCommand::FailEverySync | DiskCommand::FailNewFileSync
@@ -186,7 +190,7 @@ impl Deployment {
     }
 
     /// Heals all faults of every disk.
-    pub fn release_disks(&self) {
+    pub(crate) fn release_disks(&self) {
         if let Some(disks) = self.launcher().disks() {
             disks.release();
         }
@@ -209,7 +213,7 @@ impl Deployment {
     ///
     /// # Errors
     /// The node is not running.
-    pub fn processor_use(&self, node: NodeId) -> Result<ProcessUsage, DeployError> {
+    pub(crate) fn processor_use(&self, node: NodeId) -> Result<ProcessUsage, DeployError> {
         let pid = self.inner.process_log.lock().pid(node);
         let usage = pid.and_then(|pid| self.launcher().usage(NodeProcess { node, pid }));
         usage.ok_or(DeployError::NotRunning(node))

@@ -29,7 +29,8 @@ pub(super) use files::write_private;
 pub(super) use local::LocalLauncher;
 pub use location::{ClientsHost, EntryPoint, Location};
 pub(super) use machines::create_machines;
-pub use steps::{ReadyCheck, Step, assertion_file};
+pub use steps::Step;
+pub(crate) use steps::{ReadyCheck, assertion_file};
 
 use super::error::DeployError;
 use super::node_process::NodeProcess;

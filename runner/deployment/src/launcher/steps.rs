@@ -29,7 +29,7 @@ impl Step {
 }
 
 /// Returns the file to which the SDK of the node with this data folder writes its assertions.
-pub fn assertion_file(system: &dyn System, data: &Path) -> PathBuf {
+pub(crate) fn assertion_file(system: &dyn System, data: &Path) -> PathBuf {
     node_assertions(data, system.lifecycle().is_some_and(Lifecycle::has_folders))
 }
 

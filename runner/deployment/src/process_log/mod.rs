@@ -106,7 +106,7 @@ struct NodeState {
 }
 
 /// Called for each event when it happens, on the thread that learns of the event.
-pub type EventListener = Box<dyn Fn(&NodeEvent) + Send>;
+pub(crate) type EventListener = Box<dyn Fn(&NodeEvent) + Send>;
 
 /// The processes of one deployment.
 pub(super) struct ProcessLog {

@@ -45,8 +45,9 @@ mod tree;
 mod workplace;
 
 pub(super) use members::{SERVER_REPLACED, STATUS_LOST};
+pub(crate) use message::NamespacePaths;
 pub(crate) use message::Surroundings;
-pub use message::{NamespacePaths, NodeSignal, Spawn};
+pub use message::{NodeSignal, Spawn};
 pub use records::values::exit_status::ExitStatus;
 pub(super) use tree::NodeMarks;
 

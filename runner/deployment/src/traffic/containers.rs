@@ -31,7 +31,7 @@ const NAMESPACE: &str = "/.harness/switch";
 const LIBRARIES: &str = "/.harness/lib";
 
 /// A container whose packets are carried.
-pub struct Container {
+pub(crate) struct Container {
     pub(crate) role: Role,
     /// Its address in each network that it has joined, and its names there. Clients and probes dial the first address.
     pub(crate) addresses: Vec<(Ipv4Addr, Vec<String>)>,
@@ -47,7 +47,7 @@ pub enum Role {
 }
 
 /// How to create devices without being root: in a short-lived container that has the right to.
-pub struct Helper<'a> {
+pub(crate) struct Helper<'a> {
     /// The harness's own program.
     pub(crate) program: &'a Path,
     /// Any local image. None of its programs is run.

@@ -30,7 +30,7 @@ use tokio::net::TcpSocket;
 const CALL_LIMIT: Duration = Duration::from_millis(50);
 
 /// Proxies for nodes with fixed addresses, and the forwarded ports by which probes reach the nodes.
-pub struct FixedNetwork {
+pub(crate) struct FixedNetwork {
     /// This field is declared first, so that the proxies end before their addresses are given up.
     pub proxies: Proxies,
     /// Reserves the addresses of the nodes until it is dropped.

@@ -23,8 +23,9 @@ mod proxies;
 
 pub(super) use callers::Running;
 pub use callers::check_caller_search;
-pub use containers::{Container, Helper, Role, Uplinks, add_uplinks};
-pub use fixed::FixedNetwork;
+pub(crate) use containers::{Container, Helper};
+pub use containers::{Role, Uplinks, add_uplinks};
+pub(crate) use fixed::FixedNetwork;
 pub(super) use forwarders::Forwarders;
 pub(super) use packets::is_listening_in;
 pub use packets::outside_advice;

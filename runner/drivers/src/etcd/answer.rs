@@ -51,7 +51,7 @@ macro_rules! table {
             code: $code, messages: &[$($word),*], class: $class, next: Next::$next, about: $about,
         };)*
         /// Every way in which an attempt can fail.
-        pub const TABLE: &[Row] = &[$($name),*];
+        pub(crate) const TABLE: &[Row] = &[$($name),*];
     };
 }
 
@@ -150,7 +150,7 @@ pub struct Answer {
 
 /// Classifies a gRPC status by its message alone, unless the call was never processed.
 #[must_use]
-pub fn of_status(status: &tonic::Status) -> AttemptError {
+pub(crate) fn of_status(status: &tonic::Status) -> AttemptError {
     let word = status.message();
     if status.source().is_some_and(|source| source.is::<Unprocessed>()) {
         return AttemptError::new(NOT_SENT, word);
@@ -165,7 +165,7 @@ pub fn of_status(status: &tonic::Status) -> AttemptError {
 ///
 /// # Errors
 /// The response holds another key, several keys, or a value that is not a number.
-pub fn of_range(key: &str, response: &RangeResponse) -> Result<Answer, AttemptError> {
+pub(crate) fn of_range(key: &str, response: &RangeResponse) -> Result<Answer, AttemptError> {
     let value = match response.pairs.as_slice() {
         [] => None,
         [pair] if pair.key == key.as_bytes() => Some(number(&pair.value).ok_or_else(|| {
@@ -186,19 +186,19 @@ pub fn of_range(key: &str, response: &RangeResponse) -> Result<Answer, AttemptEr
 
 /// Converts the answer to a write.
 #[must_use]
-pub fn of_put(response: &PutResponse) -> Answer {
+pub(crate) fn of_put(response: &PutResponse) -> Answer {
     answered(KvAnswer::Done, response.header.as_ref(), true)
 }
 
 /// Converts the answer to a delete. Deleting a missing key creates no revision.
 #[must_use]
-pub fn of_delete(response: &DeleteRangeResponse) -> Answer {
+pub(crate) fn of_delete(response: &DeleteRangeResponse) -> Answer {
     answered(KvAnswer::Done, response.header.as_ref(), response.deleted > 0)
 }
 
 /// Converts the answer to a compare-and-set. A failed comparison creates no revision.
 #[must_use]
-pub fn of_txn(response: &TxnResponse) -> Answer {
+pub(crate) fn of_txn(response: &TxnResponse) -> Answer {
     let answer = if response.succeeded { KvAnswer::Swapped } else { KvAnswer::Mismatch };
     answered(answer, response.header.as_ref(), response.succeeded)
 }

@@ -26,7 +26,7 @@ macro_rules! table {
         $($(#[$doc])* pub const $name: Row =
             Row { number: $number, code: $code, class: $class, about: $about };)*
         /// Every way in which an operation can fail.
-        pub const TABLE: &[Row] = &[$($name),*];
+        pub(crate) const TABLE: &[Row] = &[$($name),*];
     };
 }
 
@@ -98,7 +98,7 @@ impl Row {
 ///
 /// # Errors
 /// The row of the node's error, or [`PROTOCOL`] if the answer does not match the operation.
-pub fn of_body(operation: &KvOperation, body: &Value) -> Result<KvAnswer, ClientError> {
+pub(crate) fn of_body(operation: &KvOperation, body: &Value) -> Result<KvAnswer, ClientError> {
     let kind = body.get("type").and_then(Value::as_str).unwrap_or_default();
     match (operation, kind) {
         (_, "error") => of_error(operation, body),

@@ -14,7 +14,7 @@ use cluster::proto::{
 use faults::Member;
 use history::NodeId;
 use records::plan::built_in::ID_STEP;
-pub use records::plan::built_in::encode_id;
+pub(crate) use records::plan::built_in::encode_id;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use workloads::BoxFuture;
 
 /// Decodes a member ID; 0 means no member.
 #[must_use]
-pub fn decode_id(number: u64) -> Option<Member> {
+pub(crate) fn decode_id(number: u64) -> Option<Member> {
     let node = u16::try_from(number % ID_STEP).ok().filter(|node| *node != 0)?;
     Some(Member { node: NodeId(node), life: u32::try_from(number / ID_STEP).ok()? })
 }

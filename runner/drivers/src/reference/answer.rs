@@ -38,7 +38,8 @@ macro_rules! table {
         $($(#[$doc])* pub const $name: Row =
             Row { code: $code, class: $class, next: Next::$next, about: $about };)*
         /// Every way in which an attempt can fail.
-        pub const TABLE: &[Row] = &[$($name),*];
+        #[cfg(test)]
+        pub(crate) const TABLE: &[Row] = &[$($name),*];
     };
 }
 
@@ -129,7 +130,7 @@ impl AttemptError {
 
 /// Classifies a node's typed error.
 #[must_use]
-pub fn of_error(error: proto::Error) -> AttemptError {
+pub(crate) fn of_error(error: proto::Error) -> AttemptError {
     let reason = error.reason();
     let row = match error.code() {
         ErrorCode::NotLeader => NOT_LEADER,
@@ -161,7 +162,7 @@ pub fn of_error(error: proto::Error) -> AttemptError {
 
 /// Classifies a bare gRPC status.
 #[must_use]
-pub fn of_status(status: &tonic::Status) -> AttemptError {
+pub(crate) fn of_status(status: &tonic::Status) -> AttemptError {
     AttemptError::new(STATUS, format!("{:?}: {}", status.code(), status.message()))
 }
 
@@ -169,7 +170,7 @@ pub fn of_status(status: &tonic::Status) -> AttemptError {
 ///
 /// # Errors
 /// The node's error, or [`PROTOCOL`] if the response does not match the operation.
-pub fn of_response(
+pub(crate) fn of_response(
     operation: &KvOperation,
     response: proto::Response,
 ) -> Result<KvAnswer, AttemptError> {

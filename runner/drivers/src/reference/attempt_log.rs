@@ -15,14 +15,14 @@ use workloads::{ClientError, ErrorClass, KvAnswer};
 
 /// The errors of an operation's attempts so far.
 #[derive(Clone, Debug, Default)]
-pub struct AttemptLog {
+pub(crate) struct AttemptLog {
     indefinite: Option<AttemptError>,
     definite: Option<AttemptError>,
 }
 
 /// The state of an operation after an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperationState<T = KvAnswer> {
+pub(crate) enum OperationState<T = KvAnswer> {
     /// The operation has ended.
     Over(Result<T, ClientError>),
     /// Another attempt may still succeed.
@@ -31,7 +31,7 @@ pub enum OperationState<T = KvAnswer> {
 
 impl AttemptLog {
     /// Adds the result of an attempt.
-    pub fn record<T>(&mut self, attempt: Result<T, AttemptError>) -> OperationState<T> {
+    pub(crate) fn record<T>(&mut self, attempt: Result<T, AttemptError>) -> OperationState<T> {
         let error = match attempt {
             Ok(answer) => return OperationState::Over(Ok(answer)),
             Err(error) => error,
@@ -50,7 +50,7 @@ impl AttemptLog {
     /// Returns the outcome of the operation if there is no further attempt. Without any attempt
     /// nothing was sent, so the operation certainly did not happen.
     #[must_use]
-    pub fn final_error(&self) -> ClientError {
+    pub(crate) fn final_error(&self) -> ClientError {
         let (class, error) = match (&self.indefinite, &self.definite) {
             (Some(error), _) => (ErrorClass::Indefinite, error),
             (None, Some(error)) => (ErrorClass::Definite, error),

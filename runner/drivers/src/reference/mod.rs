@@ -21,7 +21,7 @@
 
 pub mod administrator;
 pub mod answer;
-pub mod attempt_log;
+pub(crate) mod attempt_log;
 mod backup;
 mod channel;
 pub mod client;

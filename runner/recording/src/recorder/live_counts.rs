@@ -41,7 +41,7 @@ pub struct Throughput {
 /// The counts so far, and the latencies since the last progress update. The latency buffer is bounded, in case no
 /// update drains it.
 #[derive(Debug)]
-pub struct LiveCounts {
+pub(crate) struct LiveCounts {
     counts: Counts,
     latencies: Vec<Nanos>,
     since: Instant,

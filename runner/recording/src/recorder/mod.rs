@@ -30,7 +30,8 @@ mod service;
 
 pub use clock::RunClock;
 pub use journal::Journal;
-pub use live_counts::{Count, Counts, LiveCounts, Throughput};
+pub(crate) use live_counts::LiveCounts;
+pub use live_counts::{Count, Counts, Throughput};
 pub use records::JsonLines;
 pub use revisions::RevisionLog;
 pub use service::Service;
@@ -46,7 +47,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use workloads::{Completion, Invocation, Properties, Workload};
 
 /// An event could not be recorded. This ends the run with an error, and nothing is judged.
@@ -164,14 +165,7 @@ impl Recorder {
         Self::start_on(RunClock::start(), file, header)
     }
 
-    /// Like [`start`](Self::start), but time zero is `origin`, the start of the run.
-    ///
-    /// # Errors
-    /// When the header cannot be written.
-    pub fn start_at(origin: Instant, file: File, header: &Header) -> Result<Self, RecordError> {
-        Self::start_on(RunClock::since(origin.into()), file, header)
-    }
-
+    /// Like [`start`](Self::start), on a clock that is already running.
     pub fn start_on(clock: RunClock, file: File, header: &Header) -> Result<Self, RecordError> {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         let properties =

@@ -15,7 +15,7 @@ const USUAL_NAMES: [&str; 2] = ["compose", "docker-compose"];
 const PATH_OPTIONS: [&str; 3] = ["-f", "--file", "--env-file"];
 
 /// Returns whether a name is that of a compose file.
-pub fn is_compose_file(name: &str) -> bool {
+pub(crate) fn is_compose_file(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|end| end == "yaml" || end == "yml")
 }
 

@@ -35,11 +35,13 @@ mod system;
 mod yaml;
 
 pub use engine::TEMPLATES;
-pub use files::{is_compose_file, typed_in};
+pub(crate) use files::is_compose_file;
+pub use files::typed_in;
 pub use programs::Programs;
+pub(crate) use project::ImageRecord;
 pub use project::{
-    Attachment, Compose, Condition, Container, Hook, ImageRecord, InlineFile, Mount, MountSource,
-    Network, Project, ProjectRecord, ProtectedMount, Provisions, Service, Volume,
+    Attachment, Compose, Condition, Container, Hook, InlineFile, Mount, MountSource, Network,
+    Project, ProjectRecord, ProtectedMount, Provisions, Service, Volume,
 };
 pub use server::{Adapter, Recognizer, ServiceConfig};
 

@@ -2,7 +2,8 @@
 
 use history::NodeId;
 use parking_lot::Mutex;
-pub use records::plan::{ImageRecord, ProjectRecord};
+pub(crate) use records::plan::ImageRecord;
+pub use records::plan::ProjectRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;

@@ -37,12 +37,12 @@ pub fn run(program: &Program, limit: Duration) -> Result<String, String> {
 }
 
 /// Runs a command until it ends or `is_over` returns true, and keeps the end of its output.
-pub fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
+pub(crate) fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
     capture(program, None, &|_| is_over())
 }
 
 /// Like [`run_until`], and passes all output to `log` as it arrives: in whole lines, unless a line is very long.
-pub fn run_logged(
+pub(crate) fn run_logged(
     program: &Program,
     is_over: &dyn Fn() -> bool,
     log: &dyn Fn(&[u8]),
@@ -104,7 +104,7 @@ impl Drop for Background {
 
 /// Like [`run_until`], for a command that may leave processes behind if it succeeds. A thread of its own keeps the
 /// subreaper alive, and discards what they print. Returns `None` if the command was ended.
-pub fn run_lasting(
+pub(crate) fn run_lasting(
     program: Program,
     is_over: &dyn Fn() -> bool,
 ) -> std::io::Result<Option<(CommandOutput, Background)>> {

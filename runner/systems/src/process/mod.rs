@@ -21,7 +21,8 @@ mod subreaper;
 
 pub use child::ChildProcess;
 pub use commands::Background;
-pub use commands::{run, run_lasting, run_logged, run_until};
+pub use commands::run;
+pub(crate) use commands::{run_lasting, run_logged, run_until};
 pub use output::CommandOutput;
 pub(super) use output::Tail;
 pub use program::{Program, command_bound_to_thread, end_with_thread};

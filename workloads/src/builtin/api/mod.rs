@@ -20,12 +20,12 @@ mod paths;
 mod tests;
 mod tracker;
 
-pub use agenda::{Agenda, DueRead};
+pub use agenda::Agenda;
 pub use generate::generator;
 pub use judge::{Difference, compared_periods, differences, listed};
+pub(crate) use offer::STATE_LIMIT_BYTES;
 pub use offer::{
-    NOT_JSON, OFFER, Offer, READ, REQUEST, STATE_LIMIT_BYTES, Script, Step, TOO_LARGE,
-    ask_for_offer, rejected,
+    NOT_JSON, OFFER, Offer, READ, REQUEST, Script, Step, TOO_LARGE, ask_for_offer, rejected,
 };
 
 use crate::client::completion_of_error;

@@ -16,7 +16,7 @@ pub const READ: &str = "read";
 pub(super) const FUNCTIONS: &[&str] = &[OFFER, REQUEST, READ];
 
 /// The size of the largest state that is compared.
-pub const STATE_LIMIT_BYTES: usize = 64 << 10;
+pub(crate) const STATE_LIMIT_BYTES: usize = 64 << 10;
 /// The error code for a state that is too large.
 pub const TOO_LARGE: &str = "state-too-large";
 /// The error of a read whose state is not JSON.

@@ -174,7 +174,7 @@ async fn a_wiped_node_is_refused() {
 
     let error = nodes.ended(wiped).await;
     let message = error.to_string();
-    assert!(matches!(error, NodeError::Stranger { .. }) && error.exit_code() == 65, "{message}");
+    assert!(matches!(error, NodeError::Stranger { .. }), "{message}");
     assert!(message.contains(&format!("members replace {wiped} NEW_ID")), "{message}");
 
     // The other nodes continue, and the id can be used again after it was removed.
@@ -256,7 +256,7 @@ async fn a_node_that_missed_its_removal_is_told_and_ends() {
     nodes.start_again(removed);
     let error = nodes.ended(removed).await;
     let message = error.to_string();
-    assert!(matches!(error, NodeError::Removed { .. }) && error.exit_code() == 78, "{message}");
+    assert!(matches!(error, NodeError::Removed { .. }), "{message}");
     assert!(message.contains(&format!("node {removed} was removed")), "{message}");
 
     let mut client = nodes.client(leader).await;

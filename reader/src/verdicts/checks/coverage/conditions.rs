@@ -39,15 +39,6 @@ impl Condition {
     }
 }
 
-/// Returns whether a fault of the plan may count only if a write from before it is read after it.
-pub fn needs_surviving_writes(plan: &PlanRecord) -> bool {
-    let needs = |class: &String| {
-        Condition::of(class) == Condition::Survivor
-            || registry::by_name(class).is_some_and(Fault::tests_crashes)
-    };
-    plan.upgrade.is_some() || plan.faults.iter().any(needs)
-}
-
 /// Decides which faults of a run with operations have tested something.
 pub(in crate::verdicts) struct Conditions<'a> {
     pub(super) facts: &'a Facts<'a>,

@@ -25,7 +25,6 @@ mod writes;
 
 pub(in crate::verdicts) use assembly::{check, stall};
 pub(super) use conditions::Conditions;
-pub use conditions::needs_surviving_writes;
 
 use super::shortfall::{Remedy, Shortfall};
 use crate::verdicts::causes::advice;

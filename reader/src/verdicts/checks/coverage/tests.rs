@@ -1,6 +1,6 @@
 //! Tests the condition of every class and claim, with a history that meets it and one that just does not.
 
-use super::conditions::{Condition, needs_surviving_writes};
+use super::conditions::Condition;
 use super::failover::required_classes;
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
 use crate::verdicts::evidence::Evidence;
@@ -154,15 +154,6 @@ fn a_run_in_progress_counts_on_its_final_reads_only_for_what_cannot_be_overwritt
         let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
         let conditions = Conditions::new(&facts, &receipts, None, facts.properties(), false);
         assert_eq!(conditions.tests_durability(&injections[0]), is_tested, "{operations}");
-    }
-}
-
-#[test]
-fn writes_are_preserved_for_every_class_that_needs_one_to_survive() {
-    for (class, expected) in
-        [("kill", true), ("membership", true), ("wipe", true), ("bit-flip", true), ("slow", false)]
-    {
-        assert_eq!(needs_surviving_writes(&plan(&[fault(class, 1, 20)])), expected, "{class}");
     }
 }
 

@@ -66,7 +66,7 @@ impl From<&Pair> for StoreEntry {
 
 /// Returns the exclusive end of the key range for `prefix`. The byte 0xff never occurs in UTF-8.
 #[must_use]
-pub fn prefix_end(prefix: &str) -> Vec<u8> {
+pub(crate) fn prefix_end(prefix: &str) -> Vec<u8> {
     [prefix.as_bytes(), &[0xff]].concat()
 }
 
@@ -169,9 +169,9 @@ pub struct Compare {
 
 impl Compare {
     /// The target for `created`.
-    pub const CREATED: i32 = 1;
+    pub(crate) const CREATED: i32 = 1;
     /// The target for `changed`.
-    pub const CHANGED: i32 = 2;
+    pub(crate) const CHANGED: i32 = 2;
     /// The target for `value`.
     pub const VALUE: i32 = 3;
 }

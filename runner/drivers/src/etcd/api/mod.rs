@@ -273,7 +273,7 @@ impl Stub {
     ///
     /// # Errors
     /// An error of the member or of the transport.
-    pub async fn lease_keep_alive(
+    pub(crate) async fn lease_keep_alive(
         &mut self,
         request: LeaseRequest,
     ) -> Result<LeaseResponse, Status> {

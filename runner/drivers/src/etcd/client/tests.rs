@@ -8,10 +8,9 @@ use super::*;
 use history::Header as HistoryHeader;
 use parking_lot::Mutex;
 use recording::recorder::Recorder;
-use records::RevisionHeader;
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::io::{BufReader, Seek};
+use std::io::Seek;
 use std::task::{Context, Poll};
 use systems::Route;
 use systems::samples::{cas, client_settings, read, write};
@@ -238,8 +237,8 @@ impl Members3 {
     fn told(&self) -> Vec<Revision> {
         let mut file = self.file.try_clone().unwrap();
         file.rewind().unwrap();
-        let read = records::read_lines::<RevisionHeader, _>(BufReader::new(file));
-        read.unwrap().unwrap().1
+        let lines = std::io::read_to_string(file).unwrap();
+        lines.lines().skip(1).map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 }
 

@@ -68,7 +68,7 @@ fn each_key_answers_a_wrong_type_with_its_line_and_example() {
 }
 
 #[test]
-fn a_new_key_takes_no_name_from_the_variables_of_released_files() {
+fn a_new_key_takes_no_name_from_the_variables_of_existing_files() {
     let reserved = keys::known().filter(|key| !key.has(Rule::MayNameVariable));
     assert_eq!(reserved.count(), 43, "a new key needs the rule `MayNameVariable`");
 }

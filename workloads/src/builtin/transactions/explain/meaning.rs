@@ -24,7 +24,7 @@ const PHRASES: [(AnomalyKind, &str); 15] = [
 /// Returns a few plain words for the name of an anomaly, such as `G1a` or `G-single-item-realtime`. `None` if no
 /// anomaly has that name.
 #[must_use]
-pub fn anomaly_phrase(name: &str) -> Option<&'static str> {
+pub(crate) fn anomaly_phrase(name: &str) -> Option<&'static str> {
     let name = name.trim_end_matches("-realtime").trim_end_matches("-process");
     PHRASES.iter().find(|(kind, _)| kind.name() == name).map(|(_, phrase)| *phrase)
 }
