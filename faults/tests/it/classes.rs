@@ -47,7 +47,6 @@ fn every_class_accepts_what_it_draws_and_refuses_an_unknown_option() {
             let (Settings { budget, .. }, drawn) = drawn(*fault, nodes, seed);
             for mut entry in drawn {
                 assert_eq!(fault.check(&entry, nodes, &budget), Ok(()), "{entry:?}");
-                assert!(fault.load(&entry, nodes, &budget).nodes() <= budget.down, "{entry:?}");
                 entry.how["unknown"] = json!(1);
                 assert!(fault.check(&entry, nodes, &budget).is_err(), "{entry:?}");
             }

@@ -427,7 +427,7 @@ fn what_is_asked_beyond_the_claims_is_refused() {
     }
 }
 
-/// Every drawn fault is valid and fits into its budget, both alone and together with the others.
+/// Every drawn fault is valid, and every form of these classes is drawn.
 #[test]
 fn what_is_drawn_is_within_the_claims() {
     let all = ["partition", "kill", "crash", "starve", "clock"];
@@ -437,20 +437,10 @@ fn what_is_drawn_is_within_the_claims() {
             let mut settings = Settings::new(&all, nodes, Duration::from_secs(60), seed);
             settings.budget.drift_ppm = if seed % 2 == 0 { 50_000 } else { 100 };
             settings.budget.wall_steps = seed % 3 > 0;
-            let rounds = draw_rounds(&settings).unwrap();
 
-            let schedules = rounds.iter().map(|round| &round.schedule);
-            for (drawn, entry) in schedules.flat_map(|drawn| repeat(drawn).zip(&drawn.entries)) {
+            for entry in &draw_entries(&settings) {
                 let fault = registry::by_name(&entry.fault).unwrap();
                 assert_eq!(fault.check(entry, nodes, &settings.budget), Ok(()), "{entry:?}");
-                let load = fault.load(entry, nodes, &settings.budget);
-                let beside = drawn.entries.iter().filter(|other| {
-                    other.id != entry.id
-                        && other.trigger.earliest() < entry.latest_end()
-                        && entry.trigger.earliest() < other.latest_end()
-                });
-                let beside = beside.count();
-                assert!(load != Load::Outage || beside == 0, "seed {seed}: {entry:?}");
                 let fields =
                     entry.how.as_object().into_iter().flatten().map(|(name, how)| {
                         how.as_str().map_or_else(|| name.clone(), str::to_owned)

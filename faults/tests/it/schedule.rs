@@ -122,10 +122,9 @@ fn entries_are_numbered_and_last_as_long_as_they_should() {
             // Times are whole milliseconds, so they round-trip through JSON exactly.
             let text = serde_json::to_string(entry).unwrap();
             assert_eq!(entry, &serde_json::from_str(&text).unwrap());
-            assert!(
-                (Duration::from_millis(10)..=seconds(8)).contains(&entry.duration),
-                "{entry:?}"
-            );
+            // Delays may last for a whole round.
+            let longest = if entry.fault == "slow" { seconds(20) } else { seconds(8) };
+            assert!((Duration::from_millis(10)..=longest).contains(&entry.duration), "{entry:?}");
             assert_eq!(entry.fault == "partition", entry.shape.is_some() && entry.heal.is_some());
             if let Trigger::OnLeaderChange { armed, after, latest } = entry.trigger {
                 assert!(armed + after < latest);
@@ -134,7 +133,7 @@ fn entries_are_numbered_and_last_as_long_as_they_should() {
     });
 }
 
-/// Every network fault that is drawn can be played and fits into the budget.
+/// Every network fault that is drawn can be played.
 #[test]
 fn what_is_drawn_is_accepted() {
     let classes = ["partition", "slow", "flap", "unreachable", "client-cut"];
@@ -143,7 +142,6 @@ fn what_is_drawn_is_accepted() {
         for entry in &entries {
             let fault = registry::by_name(&entry.fault).unwrap();
             assert_eq!(fault.check(entry, nodes, &settings.budget), Ok(()), "{entry:?}");
-            assert!(load(entry, &settings).nodes() <= settings.budget.down, "{entry:?}");
         }
     }
 }

@@ -41,7 +41,7 @@ const MAX_SHARDS: usize = 1_000;
 
 /// One shard of a night.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shard {
+pub(crate) struct Shard {
     /// The shard number, from 1 to `count`.
     pub number: usize,
     /// The total number of shards.
@@ -50,7 +50,7 @@ pub struct Shard {
 
 impl Shard {
     /// An unsharded night.
-    pub const SINGLE: Self = Self { number: 1, count: 1 };
+    pub(crate) const SINGLE: Self = Self { number: 1, count: 1 };
 }
 
 /// Parses `I/N`. Part 0 stands for part N, so that the parts may be counted from 0 or from 1.
@@ -69,7 +69,7 @@ fn shard(text: &str) -> Result<Shard, String> {
 /// `harness nightly`.
 #[derive(Clone, Debug, Args)]
 #[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
-pub struct NightlyArgs {
+pub(crate) struct NightlyArgs {
     /// The systems, workloads and faults to run
     #[arg(value_name = "PLAN.toml")]
     pub plan: PathBuf,
@@ -83,7 +83,7 @@ pub struct NightlyArgs {
 
 /// How the runs of `nightly` and `hunt` are executed.
 #[derive(Clone, Debug, Args)]
-pub struct NightArgs {
+pub(crate) struct NightArgs {
     /// The seed of the first run of each combination
     #[arg(long, value_name = "SEED", default_value = "1")]
     pub seed: Seed,
@@ -101,7 +101,7 @@ pub struct NightArgs {
 /// `harness merge`.
 #[derive(Clone, Debug, Args)]
 #[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
-pub struct MergeArgs {
+pub(crate) struct MergeArgs {
     /// The folders of the shards, or folders that contain them
     #[arg(value_name = "DIR", required = true)]
     pub shards: Vec<PathBuf>,
@@ -122,7 +122,7 @@ pub struct MergeArgs {
         Exit codes: 0 every bug was found, 1 the correct cluster was judged invalid, 2 a bug was missed or a correct run is undecided.",
     help_template = text::TEMPLATE,
 )]
-pub struct HuntArgs {
+pub(crate) struct HuntArgs {
     /// Seeded bugs, separated by commas; `harness list bugs` [default: all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bugs: Vec<String>,
@@ -149,7 +149,7 @@ pub struct HuntArgs {
         A failure on a crash state needs no schedule: only its rate is measured, and 0 means that it recurred.",
     help_template = text::TEMPLATE,
 )]
-pub struct ShrinkArgs {
+pub(crate) struct ShrinkArgs {
     /// The folder of a failed run
     #[arg(value_name = "RUN", default_value = LATEST)]
     pub run: PathBuf,

@@ -16,9 +16,9 @@ mod reference;
 mod text;
 
 pub(crate) use batch::RetestArgs;
-pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
+pub(crate) use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
 pub(crate) use groups::command;
-pub use reader::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
+pub(crate) use reader::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
 
 use crate::exact;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -270,7 +270,7 @@ const FIXED_BY_PLAN: [&str; 27] = [
 /// `harness list`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// What to list
     #[arg(value_name = "WHAT")]
     pub what: ListTopic,
@@ -282,7 +282,7 @@ pub struct ListArgs {
 /// `harness serve`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// The folder with the run folders
     #[arg(value_name = "DIR", default_value = "results")]
     pub results: PathBuf,
@@ -301,7 +301,7 @@ pub(crate) struct CleanArgs {
 /// `harness generate`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
-pub struct GenerateArgs {
+pub(crate) struct GenerateArgs {
     /// What to print
     #[arg(value_name = "WHAT")]
     pub what: GeneratedFile,
@@ -309,7 +309,7 @@ pub struct GenerateArgs {
 
 /// What `harness generate` prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum GeneratedFile {
+pub(crate) enum GeneratedFile {
     /// Completions for Bash
     Bash,
     /// Completions for Zsh
@@ -328,7 +328,7 @@ pub enum GeneratedFile {
     after_long_help = text::exit_codes_and_files(),
     help_template = text::TEMPLATE,
 )]
-pub struct SimulateArgs {
+pub(crate) struct SimulateArgs {
     /// Fixes every event of the run
     #[arg(long, value_name = "SEED")]
     pub seed: Seed,
@@ -354,7 +354,7 @@ pub struct SimulateArgs {
 
 /// What can be listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ListTopic {
+pub(crate) enum ListTopic {
     /// What clients can do
     Workloads,
     /// What can go wrong

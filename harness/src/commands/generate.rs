@@ -12,7 +12,7 @@ use std::io::{self, Write};
 ///
 /// # Errors
 /// When standard output cannot be written.
-pub fn execute(args: &GenerateArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &GenerateArgs) -> Result<Exit, Failure> {
     let all = crate::args::command();
     // Completions would otherwise offer the hidden commands too.
     let verbs = all.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();

@@ -9,7 +9,7 @@ use records::values::exit::{Exit, Failure};
 ///
 /// # Errors
 /// When a bug or fault is unknown, or the results cannot be written.
-pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
     let journal = execution::run(hunt::plan(args)?, Shard::SINGLE, &args.night, &signals)?;
     Ok(hunt::publish(&journal, args.night.output, &signals))

@@ -9,7 +9,7 @@ use records::values::exit::{Exit, Failure};
 ///
 /// # Errors
 /// When the folders are not the shards of one night, or the night's folder cannot be written.
-pub fn execute(args: &MergeArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &MergeArgs) -> Result<Exit, Failure> {
     let journal = merge(&args.shards, &args.results, args.output.quiet)?;
     publish(&journal, &args.results, args.output)
 }

@@ -9,7 +9,7 @@ use records::values::exit::{Exit, Failure};
 ///
 /// # Errors
 /// When the plan is unusable, or the night's folder cannot be written.
-pub fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
     let plan = plan_file::read(&args.plan)?;
     let signals = Signals::listen()?;
     let journal = execution::run(plan, args.shard, &args.night, &signals)?;

@@ -8,7 +8,7 @@ use records::values::exit::{Exit, Failure};
 ///
 /// # Errors
 /// When the folder does not exist, or the port cannot be used.
-pub fn execute(args: &ServeArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &ServeArgs) -> Result<Exit, Failure> {
     if !args.results.is_dir() {
         return Err(Failure::usage(format!("there is no folder {}", args.results.display()))
             .hint("`harness serve DIR` names the folder that holds the runs"));

@@ -11,7 +11,7 @@ use records::values::exit::{Exit, Failure};
 ///
 /// # Errors
 /// When the run has no failure or cannot be repeated on this machine, or when its failure cannot be reproduced.
-pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     latest::announce(&args.run, args.output.quiet)?;
     let folder =
         RunFolder::open(&judging::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;

@@ -39,14 +39,14 @@ pub(crate) mod live_view;
 mod load;
 mod monitors;
 mod nemesis;
-pub mod observer;
+pub(crate) mod observer;
 mod phases;
 mod promises;
 pub(crate) mod rates;
 mod replicas;
 mod signals;
 mod waiting;
-pub mod worker;
+pub(crate) mod worker;
 
 use crate::engine::observer::Nodes;
 use context::RunContext;
@@ -68,7 +68,7 @@ use runner::deployment::{Deployment, mounts};
 use runner::plans::Plan;
 use runner::recording::recorder::RunClock;
 use runner::systems::{ClientObservers, ClientSettings};
-pub use signals::Signals;
+pub(crate) use signals::Signals;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
@@ -87,7 +87,7 @@ const EMBEDDED_SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 
 /// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Whether the run ends at the first violation.
     pub fail_fast: bool,
     /// Whether violations are planted into copies of a valid history.
@@ -155,7 +155,7 @@ impl Host {
 
 /// The result of a run that was not aborted by a failure.
 #[derive(Clone, Debug)]
-pub struct RunResult {
+pub(crate) struct RunResult {
     /// The exit code.
     pub exit: Exit,
     /// The verdict document.

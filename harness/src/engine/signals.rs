@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 /// Counts the signals that arrived. It is shared by everything that must end early.
 #[derive(Clone, Debug)]
-pub struct Signals {
+pub(crate) struct Signals {
     pub(super) count: watch::Receiver<u32>,
 }
 
@@ -23,7 +23,7 @@ impl Signals {
     ///
     /// # Errors
     /// When the operating system refuses to create a thread or a handler.
-    pub fn listen() -> Result<Self, Failure> {
+    pub(crate) fn listen() -> Result<Self, Failure> {
         let refused = |e: io::Error| Failure::environment(format!("signals cannot be caught: {e}"));
         let (counted, count) = watch::channel(0);
         let (ready, listening) = mpsc::channel();
@@ -51,7 +51,7 @@ impl Signals {
 
     /// Returns whether at least one signal arrived.
     #[must_use]
-    pub fn any(&self) -> bool {
+    pub(crate) fn any(&self) -> bool {
         *self.count.borrow() > 0
     }
 

@@ -4,7 +4,7 @@
 //! one to break by hand, and `simulation` judges the store in simulated time.
 //! The store itself is the crate `cluster`.
 
-pub mod client;
-pub mod node;
+pub(crate) mod client;
+pub(crate) mod node;
 pub(crate) mod playground;
 pub(crate) mod simulation;

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The flags of `harness node`.
 #[derive(Clone, Debug, clap::Args)]
 #[non_exhaustive]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of this node, starting at 1
     #[arg(long, value_name = "N")]
     pub id: u64,
@@ -91,7 +91,7 @@ pub struct Args {
 ///
 /// # Errors
 /// A [`Failure`] that says why the node could not start or continue.
-pub fn execute(args: Args) -> Result<Exit, Failure> {
+pub(crate) fn execute(args: Args) -> Result<Exit, Failure> {
     // Restore the default panic hook, because the harness searches the node's log for the standard panic message.
     drop(std::panic::take_hook());
     runner::systems::reference::messages::record();

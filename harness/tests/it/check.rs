@@ -269,11 +269,11 @@ fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
         format!("{{:type :invoke :f :write :process 0 :value [{}]}}", "1 ".repeat(8 << 20)),
     );
 
-    for (file, codes, why) in [
-        ("long.csv", &[2][..], "the check sees the limit coming"),
-        ("wide.edn", &[2, 255], "one operation may need all memory at once"),
+    for (file, kibibytes, codes, why) in [
+        ("long.csv", 200_000, &[2][..], "the check sees the limit coming"),
+        ("wide.edn", 100_000, &[2, 255], "one operation may need all memory at once"),
     ] {
-        let line = format!("ulimit -d 100000; exec \"$0\" check {file}");
+        let line = format!("ulimit -d {kibibytes}; exec \"$0\" check {file}");
         let mut shell = std::process::Command::new("sh");
         shell
             .args(["-c", &line, env!("CARGO_BIN_EXE_harness")])

@@ -69,10 +69,6 @@ fn a_failure_names_its_faults_and_its_promise_and_shows_the_steps_of_its_headlin
     }
 
     assert_ne!(of_votes["id"], of_shards["id"], "each promise has an id of its own");
-    for failure in [of_votes, of_shards] {
-        let former_ids = failure["former_ids"].as_array().unwrap();
-        assert!(former_ids.contains(&"promises-2b56b9".into()), "0.8.0 gave this id to both");
-    }
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {
 ///
 /// # Errors
 /// When the results folder cannot be read.
-pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Failure> {
+pub(super) fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Failure> {
     let named = |name: &str, about: &str| (name.to_owned(), about.to_owned());
     Ok(match what {
         ListTopic::Workloads => workloads::all()

@@ -12,7 +12,7 @@ const SCREEN_LINES: usize = 20;
 
 /// Renders the whole summary. `again` is the command that repeats the simulation.
 #[must_use]
-pub fn render(
+pub(crate) fn render(
     document: &VerdictDocument,
     smallest: Option<&ShrunkEpisode>,
     again: &str,

@@ -1,6 +1,6 @@
 //! `harness simulate`: runs the reference cluster in simulated time and judges it.
 
-pub mod episode;
+pub(super) mod episode;
 
 use crate::args::SimulateArgs;
 use crate::store;
@@ -14,7 +14,7 @@ use runner::systems::reference::simulate::{Layers, Simulation};
 ///
 /// # Errors
 /// When an argument is out of range, or when the result cannot be printed.
-pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
     let layers = Layers { relays: args.relays, shards: args.shards };
     let simulation = Simulation {
         seed: args.seed.0,

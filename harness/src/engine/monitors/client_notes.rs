@@ -278,7 +278,11 @@ mod tests {
             MAX_FINDINGS + 1,
             "one further line says that the rest was left out"
         );
-        assert!(lines[0].contains("\"type\":\"finding\",\"node\":\"n1\",\"text\":\"finding 0\""));
+        assert!(
+            lines[0].contains(r#""type":"finding","node":"n1","text":"it finding 0"#),
+            "{}",
+            lines[0]
+        );
         assert!(
             lines[MAX_FINDINGS].contains("further problems were not recorded"),
             "{}",

@@ -54,7 +54,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 pub(super) const WRITE_EVERY: Duration = Duration::from_millis(500);
 
 /// Gives the observer access to the nodes of a deployment.
-pub trait Nodes: Send + Sync {
+pub(crate) trait Nodes: Send + Sync {
     /// Returns the address of `node`, or `None` while it is down.
     fn address(&self, node: NodeId) -> Option<SocketAddr>;
 
@@ -84,7 +84,7 @@ impl Nodes for Deployment {
 
 /// A leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Leader {
+pub(crate) struct Leader {
     /// The node that leads.
     pub node: NodeId,
     /// The term of the leader.
@@ -92,7 +92,7 @@ pub struct Leader {
 }
 
 /// The latest status of the nodes, shared with every component that needs to know the leader.
-pub struct ClusterView {
+pub(crate) struct ClusterView {
     last: Mutex<BTreeMap<NodeId, NodeStatus>>,
     leader: watch::Sender<Option<Leader>>,
     changes: Mutex<Changes>,
@@ -150,7 +150,7 @@ impl ClusterView {
 
     /// Returns the leader with the highest term, among the nodes that answered their last request.
     #[must_use]
-    pub fn leader(&self) -> Option<Leader> {
+    pub(crate) fn leader(&self) -> Option<Leader> {
         *self.leader.borrow()
     }
 
@@ -181,26 +181,26 @@ impl ClusterView {
 
     /// Returns the last error of a status request, with the name of the node.
     #[must_use]
-    pub fn last_error(&self) -> Option<String> {
+    pub(crate) fn last_error(&self) -> Option<String> {
         self.last_error.lock().clone()
     }
 
     /// Returns a receiver that is notified when the leader changes, or when there is no leader any more.
     #[must_use]
-    pub fn watch(&self) -> watch::Receiver<Option<Leader>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<Leader>> {
         self.leader.subscribe()
     }
 
     /// Returns how often the leader or its term changed. The first leader does not count.
     #[must_use]
-    pub fn leader_changes(&self) -> u64 {
+    pub(crate) fn leader_changes(&self) -> u64 {
         self.changes.lock().count
     }
 
     /// Like [`Self::leader_changes`], for a fault that waits for a leader change. Nodes are polled faster as long as
     /// this keeps being called.
     #[must_use]
-    pub fn watch_leader_changes(&self) -> u64 {
+    pub(crate) fn watch_leader_changes(&self) -> u64 {
         let before = self.last_watched.lock().replace(Instant::now());
         if before.is_none_or(|before| before.elapsed() >= WATCH_DURATION) {
             self.hurried.notify_waiters();
@@ -210,7 +210,7 @@ impl ClusterView {
 
     /// Returns whether the answers of the nodes prove a violation.
     #[must_use]
-    pub fn has_violation(&self) -> bool {
+    pub(crate) fn has_violation(&self) -> bool {
         self.has_violation.load(Ordering::Relaxed)
     }
 
@@ -257,7 +257,7 @@ impl ClusterView {
 
     /// Returns the last status of `node`, or `None` if it did not answer the last request.
     #[must_use]
-    pub fn status(&self, node: NodeId) -> Option<NodeStatus> {
+    pub(crate) fn status(&self, node: NodeId) -> Option<NodeStatus> {
         self.last.lock().get(&node).cloned()
     }
 
@@ -307,7 +307,7 @@ pub(super) struct KindView {
 }
 
 /// The polling tasks. Dropping the observer aborts them.
-pub struct Observer {
+pub(crate) struct Observer {
     /// The main kind comes first.
     pub(super) kinds: Vec<KindView>,
     /// The main kind, if it has replicas but no elections.
@@ -318,7 +318,7 @@ pub struct Observer {
 impl Observer {
     /// Starts the tasks. This must be called within the async runtime.
     #[must_use]
-    pub fn start(ids: &[NodeId], nodes: Arc<dyn Nodes>, journal: Arc<Journal>) -> Self {
+    pub(crate) fn start(ids: &[NodeId], nodes: Arc<dyn Nodes>, journal: Arc<Journal>) -> Self {
         Self::of_kinds([(ids.to_vec(), true)], &nodes, &journal)
     }
 
@@ -365,13 +365,13 @@ impl Observer {
     }
 
     /// Stops polling. Called before the nodes are stopped.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.tasks.abort_all();
     }
 
     /// Returns the latest status of the nodes of the main kind.
     #[must_use]
-    pub fn view(&self) -> Arc<ClusterView> {
+    pub(crate) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.kinds[0].view)
     }
 }

@@ -18,7 +18,7 @@ fn kinds(run: &SimulatedRun) -> String {
 /// Returns the periods of the inquiries, in nanoseconds.
 fn inquiries(run: &SimulatedRun) -> Vec<std::ops::Range<u64>> {
     let lines = run.lines("cluster.jsonl");
-    let period = |line: &Value| Some(line["exact"]["from"].as_u64()?..line["time"].as_u64()?);
+    let period = |line: &Value| Some(line["from"].as_u64()?..line["time"].as_u64()?);
     lines.iter().filter_map(period).collect()
 }
 

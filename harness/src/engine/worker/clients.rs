@@ -4,7 +4,7 @@ use history::NodeId;
 use workloads::KvClient;
 
 /// Creates clients for a system under test.
-pub trait Clients: Send + Sync {
+pub(crate) trait Clients: Send + Sync {
     /// Creates a client with its own session. The client is pinned to `node`, or follows the leader if `node` is
     /// `None`. With `reader` set, it is read-only for the whole work phase and may use lease reads.
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;

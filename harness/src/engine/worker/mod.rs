@@ -21,13 +21,13 @@ mod role;
 mod session;
 pub(crate) mod suspects;
 
-pub use clients::Clients;
+pub(crate) use clients::Clients;
 pub(crate) use inspector::Inspector;
 pub(crate) use leader_search::has_stateless_clients;
-pub use pace::Pace;
+pub(crate) use pace::Pace;
 pub(crate) use reuse::with_reuse;
-pub use role::{ClientRole, makes_single_attempts, roles};
-pub use session::{Session, WorkerContext};
+pub(crate) use role::{ClientRole, makes_single_attempts, roles};
+pub(crate) use session::{Session, WorkerContext};
 
 use runner::recording::recorder::RecordError;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -50,7 +50,7 @@ const LONGEST_PAUSE_AFTER_REDIRECT: Duration = Duration::from_millis(500);
 const PREPARE_LIMIT: Duration = Duration::from_secs(60);
 
 /// One client of the work phase.
-pub struct Worker {
+pub(crate) struct Worker {
     /// The number of the worker, from 0.
     pub number: usize,
     /// Which node the worker asks, and whether it only reads.
@@ -70,7 +70,7 @@ impl Worker {
     ///
     /// # Errors
     /// When an operation could not be recorded. The run then cannot continue.
-    pub async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
+    pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
         let session = self.open();
         self.run_in(session, end).await
     }

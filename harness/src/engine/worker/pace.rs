@@ -31,7 +31,7 @@ const REST_POLL: Duration = Duration::from_millis(10);
 
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
-pub struct Pace {
+pub(crate) struct Pace {
     /// The mean burst size.
     burst: u32,
     state: Mutex<PaceState>,
@@ -59,7 +59,7 @@ impl Pace {
     /// Creates start times at a mean rate of `rate_per_second`, over all workers together. If the
     /// rate is zero, operations start without pauses.
     #[must_use]
-    pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
+    pub(crate) fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
         let state = Mutex::new(PaceState {
             mean_seconds: mean,
@@ -76,7 +76,7 @@ impl Pace {
     /// Starts operations in bursts of random size, at the same mean rate. More operations then overlap, and nodes
     /// handle them in batches, which exercises other code paths and uses less CPU.
     #[must_use]
-    pub fn in_bursts(self) -> Self {
+    pub(crate) fn in_bursts(self) -> Self {
         self.state.lock().mean_seconds *= f64::from(BURST);
         Self { burst: BURST, ..self }
     }
@@ -169,7 +169,7 @@ impl Pace {
     }
 
     /// Returns the time at which the caller's next operation starts.
-    pub fn take(&self, now: Instant) -> Instant {
+    pub(crate) fn take(&self, now: Instant) -> Instant {
         let mut state = self.state.lock();
         // 53 random bits in (0, 1]: never zero, so the logarithm is finite.
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Which node a client asks during the whole run, and whether it only reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientRole {
+pub(crate) enum ClientRole {
     /// A read-only client pinned to this node.
     Reader(NodeId),
     /// A read-write client pinned to this node.
@@ -25,7 +25,7 @@ pub enum ClientRole {
 impl ClientRole {
     /// Returns whether the client only reads.
     #[must_use]
-    pub fn reads_only(self) -> bool {
+    pub(crate) fn reads_only(self) -> bool {
         matches!(self, Self::Reader(_))
     }
 
@@ -44,7 +44,7 @@ impl ClientRole {
 
     /// Returns the node that the client is pinned to, or `None` if the client follows the leader.
     #[must_use]
-    pub fn node(self) -> Option<NodeId> {
+    pub(crate) fn node(self) -> Option<NodeId> {
         match self {
             Self::Reader(node) | Self::Pinned(node) => Some(node),
             Self::Follow => None,
@@ -55,7 +55,7 @@ impl ClientRole {
 /// Assigns roles to `clients` over `nodes`, which must not be empty. First come the clients that follow the leader,
 /// then the pinned ones, starting at the last node, then the readers, starting at the first node.
 #[must_use]
-pub fn roles(clients: ClientCounts, nodes: &[NodeId]) -> Vec<ClientRole> {
+pub(crate) fn roles(clients: ClientCounts, nodes: &[NodeId]) -> Vec<ClientRole> {
     let pinned = nodes.iter().rev().cycle().take(clients.pinned);
     let readers = nodes.iter().cycle().take(clients.pinned_readers);
     std::iter::repeat_n(ClientRole::Follow, clients.following)
@@ -66,7 +66,7 @@ pub fn roles(clients: ClientCounts, nodes: &[NodeId]) -> Vec<ClientRole> {
 
 /// Returns whether the client at index `number` of [`roles`] never retries mutating operations.
 #[must_use]
-pub fn makes_single_attempts(clients: ClientCounts, number: usize) -> bool {
+pub(crate) fn makes_single_attempts(clients: ClientCounts, number: usize) -> bool {
     let writes = number < clients.following + clients.pinned;
     // Every second writer is chosen, until there are enough.
     let is_odd = number % 2 == 1;

@@ -27,7 +27,7 @@ const REFUSALS_PER_MOVE: u32 = 3;
 
 /// What all workers of a run share.
 #[derive(Clone)]
-pub struct WorkerContext {
+pub(crate) struct WorkerContext {
     /// The workload, which defines how to perform operations.
     pub workload: &'static dyn Workload,
     /// Records every event.
@@ -50,7 +50,7 @@ enum Placement {
 }
 
 /// A client and its current process number. Performs operations sequentially.
-pub struct Session {
+pub(crate) struct Session {
     context: WorkerContext,
     node: Option<NodeId>,
     placement: Placement,
@@ -78,13 +78,13 @@ pub struct Session {
 impl Session {
     /// Starts a new process with a new client, which is pinned to `node` or else follows the leader.
     #[must_use]
-    pub fn open(context: WorkerContext, node: Option<NodeId>) -> Self {
+    pub(crate) fn open(context: WorkerContext, node: Option<NodeId>) -> Self {
         Self::start(context, node, false)
     }
 
     /// Starts a new process with a new client for `role`.
     #[must_use]
-    pub fn of(context: WorkerContext, role: ClientRole) -> Self {
+    pub(crate) fn of(context: WorkerContext, role: ClientRole) -> Self {
         Self::start(context, role.node(), role.reads_only())
     }
 
@@ -133,14 +133,14 @@ impl Session {
 
     /// Disables retries for subsequent mutating operations.
     #[must_use]
-    pub fn with_single_attempts(mut self) -> Self {
+    pub(crate) fn with_single_attempts(mut self) -> Self {
         self.single_attempts = true;
         self.client.stop_retrying();
         self
     }
 
     /// Waits until the client can begin an operation at once. Nothing is recorded, and the wait may be cancelled.
-    pub async fn ready(&mut self) {
+    pub(crate) async fn ready(&mut self) {
         if !self.is_ready {
             self.client.ready().await;
             self.is_ready = true;
@@ -175,7 +175,10 @@ impl Session {
     ///
     /// # Errors
     /// When the operation could not be recorded.
-    pub async fn perform(&mut self, invocation: &Invocation) -> Result<Completion, RecordError> {
+    pub(crate) async fn perform(
+        &mut self,
+        invocation: &Invocation,
+    ) -> Result<Completion, RecordError> {
         self.ready().await;
         self.is_ready = false;
         let asked = self.node.or_else(|| self.client.node());

@@ -128,7 +128,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
         (&vec![], Valid, "<system-out", ["GONE ID", "last seen in c2"]),
         (&other, Invalid, "<failure", ["GONE ID", "1 distinct failure, 1 new"]),
         // The old entry does not accept the return.
-        (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
+        (&bug, Invalid, "<failure", ["BACK ID", "last good c5 (2026-01-05), first bad c6"]),
         (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),
     ];
 

@@ -11,6 +11,7 @@ use reader::verdicts::{Check, OutcomeCounts, Verdict};
 use records::limits::{Limit, LimitNote};
 use records::values::seed::Seed;
 use runner::plans::{Plan, Request};
+use serde_json::{from_value, json};
 use std::sync::LazyLock;
 use tempfile::TempDir;
 
@@ -20,9 +21,12 @@ const FIRST_OLD_REPLAY: usize = 1_000;
 static PLAN: LazyLock<Plan> =
     LazyLock::new(|| Plan::resolve(&Request::default(), Seed(1)).unwrap());
 
-fn crash(error: &str) -> DistinctFailure {
-    let crash =
-        DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, error);
+/// Returns a crash. Its place may follow the error after ` · `.
+fn crash(text: &str) -> DistinctFailure {
+    let (error, place) = text.split_once(" ·").unwrap_or((text, ""));
+    let parts = json!({"error": error, "place": place.trim()});
+    let signature = from_value(json!({"kind": "crash", "detail": text, "crash": parts})).unwrap();
+    let crash = DistinctFailure::new(signature, Gravity::Crash, text);
     DistinctFailure { check: "crashes".to_owned(), ..crash }
 }
 

@@ -20,7 +20,7 @@ Exit codes: 0 done; 1 no such key, condition false, lock lost, or change refused
 /// `harness client`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
-pub struct ClientArgs {
+pub(crate) struct ClientArgs {
     /// Client addresses of the nodes, separated by commas
     #[arg(long, global = true, value_name = "ADDRESSES", value_delimiter = ',', value_parser = address)]
     #[arg(default_value = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")]

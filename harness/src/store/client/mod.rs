@@ -21,7 +21,7 @@ mod streams;
 mod tests;
 mod values;
 
-pub use args::ClientArgs;
+pub(crate) use args::ClientArgs;
 pub(crate) use printer::failure_line;
 
 use args::ClientCommand;
@@ -38,7 +38,7 @@ use workloads::{Guard, StoreEntry, StoreStep};
 ///
 /// # Errors
 /// When the arguments are invalid, the cluster did not answer, or a change of the members was refused.
-pub fn execute(args: ClientArgs) -> Result<Exit, Failure> {
+pub(crate) fn execute(args: ClientArgs) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;

@@ -29,8 +29,8 @@ fn versions_in(folder: &Path) -> BTreeSet<(String, u64)> {
 /// Returns the versions of JSON files that the table in CONTRIBUTING.md promises to read.
 fn promised_versions() -> BTreeSet<(String, u64)> {
     let page = fs::read_to_string(repository().join("CONTRIBUTING.md")).unwrap();
-    let table_row = Regex::new(r"(?m)^\| (.*) \| (\d[^.|]*)").unwrap();
-    let file_name = Regex::new(r"\w+\.jsonl?").unwrap();
+    let table_row = Regex::new(r"(?m)^\| (.*) \| ([0-9][^.|]*)").unwrap();
+    let file_name = Regex::new(r"[a-z]+\.jsonl?").unwrap();
 
     let mut versions = BTreeSet::new();
     for (_, [files, numbers]) in table_row.captures_iter(&page).map(|row| row.extract()) {

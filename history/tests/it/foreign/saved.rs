@@ -72,7 +72,7 @@ fn a_code_block_and_bare_carriage_returns_are_refused_with_their_cause() {
 
 #[test]
 fn a_carriage_return_within_a_line_belongs_to_it() {
-    let text = "0\t:invoke\t:read\tnil\n0\t:info\t:read\tnil\tcurl\r100 %\n";
+    let text = "0\t:invoke\t:write\t3\n0\t:info\t:write\t3\tcurl\r100 %\n";
     assert_eq!(read(Format::Txt, text).operations.len(), 1);
 }
 

@@ -48,7 +48,7 @@ fn text_above_a_history() {
         (&format!("# Run 5\n// seed 3\n{HEADER}\n{EVENT}\n"), problem, advice),
         (&format!("Run 5\n\n{HEADER}\n{EVENT}\n"), problem, advice),
         ("#Run5 at noon\n\n{:process 0, :type :ok}", problem, advice),
-        (&format!("This is the history:\n\n```\n{TXT}```\n"), problem, advice),
+        (&format!("This is the history:\n```\n{TXT}```\n"), problem, advice),
     ]);
 }
 

@@ -78,14 +78,15 @@ fn a_crash_shows_its_error_and_the_code_that_called_the_logger() {
 
 #[test]
 fn each_kind_of_crash_has_its_own_headline() {
-    for (status, cause, headline) in [
-        ("exit code 3", "unexplained", "n2 ended by itself (exit code 3)"),
-        ("a panic that its process survived", "unexplained", "n2 panicked"),
-        ("SIGKILL", "not-ready", "n2 did not become ready"),
-        ("exit code 3, to be restarted", "not-ready", "n2 did not stay up"),
+    for (kind, cause, asks_restart, headline) in [
+        ("exit", "unexplained", false, "n2 ended by itself (exit code 1)"),
+        ("survived-panic", "", false, "n2 panicked"),
+        ("exit", "not-ready", false, "n2 did not become ready"),
+        ("exit", "not-ready", true, "n2 did not stay up"),
     ] {
         let mut crash = exit(cause, "");
-        crash["status"] = json!(status);
+        crash["type"] = json!(kind);
+        crash["asks_restart"] = json!(asks_restart);
         let screen = screen(crashes, &[(3, crash)], &[]);
         assert!(screen.contains(headline), "{screen}");
     }

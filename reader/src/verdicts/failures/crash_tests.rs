@@ -9,27 +9,27 @@ use std::path::Path;
 
 /// Each trace with the hash in its id, and its title.
 const TRACES: &str = r#"
-cpp-assert        fe1371 store: store.cc: void store::Log::Check(): Assertion `last' failed. · function unknown
-cpp-exception     766c8c terminate called after throwing an instance of 'std::out_of_range' / what():  vector::_M_range_check: __n (which is …) >= this->size() (which is …) · function unknown
-cpp-sanitizer     66f523 ==…==ERROR: AddressSanitizer: SEGV on unknown address … (pc … bp … sp …) (store.cc) · in store::Log::Cut, called by store::Apply
-cpp-signal        e58d26 SIGSEGV · in _ZN5store3Log3CutEv, called by _ZN5store5ApplyEi
-erlang-boot       4ad68b init terminating in do_boot ({{badmatch · in store:cut, called by store:apply_entry
-erlang-server     6039af init terminating in do_boot ({{{badmatch · in store:cut, called by store:apply_entry
-go-library        ec8fa0 panic: commit index … is out of range (main.go) · in main.(*Log).commit, called by main.step
-go-nil            6f3aa7 panic: runtime error: invalid memory address or nil pointer dereference (main.go) · in main.(*Log).cut, called by main.step
-go-repanic        fd18a7 panic: runtime error: invalid memory address or nil pointer dereference [recovered] (main.go) · in main.(*Log).cut, called by main.step
-java-signal       675582 # A fatal error has been detected by the Java Runtime Environment: · in Unsafe_PutInt
-java-wrapped      25d79b java.lang.IndexOutOfBoundsException (Store.java) · in Store.truncate, called by Store.step
-node-assert       381640 AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: (as.js) · in truncate, called by Timeout.apply [as _onTimeout]
-node-cause        ba742c TypeError: Cannot read properties of undefined (reading 'term') (cause.js) · in vote, called by step
-node-library      0d0e9b Error (fs.js) · in Timeout.load [as _onTimeout]
-node-string       381640 str.js / setTimeout(() => { throw "no log"; }, …); / no log · function unknown
-python-destructor 2cc541 ValueError: bad state: (dtor.py) · in load, called by <module>: `raise ValueError("bad state:\nterm 3 is below 4")`
-python-handler    618403 KeyError (handler.py) · in fetch, called by read: `return {}["snapshot"]`
-python-signal     e14b7a Fatal Python error: Segmentation fault (segv.py) · in read, called by apply
-python-wrapped    6decab json.decoder.JSONDecodeError (wrap.py) · in parse, called by load: `def parse(text): return json.loads(text)`
-rust-expect       572362 panicked at store.rs: no term: ParseIntError { kind: InvalidDigit } · in store::main
-rust-library      eb4273 panicked at index.rs: range start index … out of range for slice of length … · in store::cut, called by store::main
+cpp-assert        2189d5 store: store.cc: void store::Log::Check(): Assertion `last' failed. · function unknown
+cpp-exception     99e16c terminate called after throwing an instance of 'std::out_of_range' / what():  vector::_M_range_check: __n (which is …) >= this->size() (which is …) · function unknown
+cpp-sanitizer     81b038 ==…==ERROR: AddressSanitizer: SEGV on unknown address … (pc … bp … sp …) (store.cc) · in store::Log::Cut, called by store::Apply
+cpp-signal        258fb7 SIGSEGV · in _ZN5store3Log3CutEv, called by _ZN5store5ApplyEi
+erlang-boot       ac8dde init terminating in do_boot ({{badmatch · in store:cut, called by store:apply_entry
+erlang-server     0dc3fa init terminating in do_boot ({{{badmatch · in store:cut, called by store:apply_entry
+go-library        b16cac panic: commit index … is out of range (main.go) · in main.(*Log).commit, called by main.step
+go-nil            7c0f86 panic: runtime error: invalid memory address or nil pointer dereference (main.go) · in main.(*Log).cut, called by main.step
+go-repanic        bf437a panic: runtime error: invalid memory address or nil pointer dereference [recovered] (main.go) · in main.(*Log).cut, called by main.step
+java-signal       208a4d # A fatal error has been detected by the Java Runtime Environment: · in Unsafe_PutInt
+java-wrapped      063c90 java.lang.IndexOutOfBoundsException (Store.java) · in Store.truncate, called by Store.step
+node-assert       4b040c AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: (as.js) · in truncate, called by Timeout.apply [as _onTimeout]
+node-cause        81191d TypeError: Cannot read properties of undefined (reading 'term') (cause.js) · in vote, called by step
+node-library      d23864 Error (fs.js) · in Timeout.load [as _onTimeout]
+node-string       65e3b1 str.js / setTimeout(() => { throw "no log"; }, …); / no log · function unknown
+python-destructor 4ec13f ValueError: bad state: (dtor.py) · in load, called by <module>: `raise ValueError("bad state:\nterm 3 is below 4")`
+python-handler    31b3a1 KeyError (handler.py) · in fetch, called by read: `return {}["snapshot"]`
+python-signal     1d279e Fatal Python error: Segmentation fault (segv.py) · in read, called by apply
+python-wrapped    c5b7c2 json.decoder.JSONDecodeError (wrap.py) · in parse, called by load: `def parse(text): return json.loads(text)`
+rust-expect       2cd3b2 panicked at store.rs: no term: ParseIntError { kind: InvalidDigit } · in store::main
+rust-library      dcb35b panicked at index.rs: range start index … out of range for slice of length … · in store::cut, called by store::main
 "#;
 
 fn trace(name: &str) -> String {

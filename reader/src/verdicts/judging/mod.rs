@@ -177,7 +177,10 @@ pub(crate) fn unread(path: &Path, name: CheckName, limits: &ReadLimits<'_>) -> O
 fn why_unread(options: &CheckOptions, halt: Halt, command: &str) -> (String, String) {
     let (reason, hint) = match halt {
         Halt::Bytes => (
-            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
+            format!(
+                "the memory limit of {} MiB was reached",
+                options.memory_bytes.min(records::values::memory::allowed_bytes()) >> 20
+            ),
             format!("allow more memory: `{command}--memory 8GiB`"),
         ),
         _ => (stop_reason(options), format!("allow more time: `{command}--budget 10m`")),

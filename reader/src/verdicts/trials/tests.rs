@@ -16,13 +16,17 @@ fn failure(text: &str) -> DistinctFailure {
         "lost-write" => ("linearizable", Gravity::DataLoss),
         _ => ("linearizable", Gravity::WrongAnswer),
     };
+    let signature = match kind {
+        "crash" => DistinctFailure::of_output(&[format!("FATAL {error}")]).signature,
+        _ => Signature::new(kind.to_owned().into(), error),
+    };
     DistinctFailure {
         check: check.into(),
         faults_before: ["kill".into()].into(),
         has_all_resting_keys: text.ends_with('+'),
         may_belong_to: Vec::from_iter(text.ends_with('?').then_some(FailureKind::AppliedTwice)),
         time: Some(history::Nanos(if text.ends_with('!') { 1 } else { 9 })),
-        ..DistinctFailure::new(Signature::new(kind.to_owned().into(), error), gravity, kind)
+        ..DistinctFailure::new(signature, gravity, kind)
     }
 }
 

@@ -20,7 +20,9 @@ fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
 /// Returns an exit of n1 at 5 s.
 fn exit(cause: ExitCause, text: &str) -> Observation {
     let log = vec![text.to_owned()];
-    let status = RecordedStatus::Other(text.to_owned());
+    let signal = text.parse::<nix::sys::signal::Signal>();
+    let status =
+        signal.map_or(RecordedStatus::Code(1), |signal| RecordedStatus::Signal(signal as i32));
     let what = Observed::Exit { node: NodeId(1), status, cause, asks_restart: false, log };
     Observation { time: at(5), what }
 }

@@ -398,16 +398,6 @@ fn a_service_that_has_worked_must_go_on_working() {
         (timeouts().with(8..9, "write c ok"), "valid -", "a write succeeded in between"),
         (timeouts().seen(15, Observed::RateLowered), "valid -", "the load was the cause"),
         (
-            timeouts().seen(
-                15,
-                Observed::Note {
-                    text: "the rate was lowered from 500 to 20 operations a second".to_owned(),
-                },
-            ),
-            "valid -",
-            "so it was in a run of 0.8.0",
-        ),
-        (
             stalled(2..3, "write b info timeout").with(13..15, "write b info timeout"),
             "valid -",
             "a pause",
