@@ -36,8 +36,8 @@ pub mod values;
 pub mod writers;
 
 pub use files::observation::{
-    Absence, CallerStats, Counters, Crash, CrashKind, ExitCause, Observation, ObservationHeader,
-    Observed, RecordedStatus, RepeatCounts, Role,
+    Absence, CallerStats, Counters, Crash, CrashKind, ExitCause, LateSending, Observation,
+    ObservationHeader, Observed, RecordedStatus, RepeatCounts, Role,
 };
 pub use files::revision::{Revision, RevisionHeader};
 pub use files::statement::{

@@ -1,20 +1,20 @@
 //! Chooses the failure of a run that `shrink` or `retest` follows.
 
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use records::values::exit::Failure;
 
 /// Finds a failure by the beginning of its id, or by a former id. Returns the gravest failure if nothing was typed.
 pub(crate) fn choose_failure<'a>(
-    failures: &'a [DistinctFailure],
+    failures: &'a [Finding],
     typed: Option<&str>,
-) -> Result<&'a DistinctFailure, Failure> {
+) -> Result<&'a Finding, Failure> {
     let Some(gravest) = failures.first() else {
         let hint = "name a run that is invalid, or whose cluster never served again; \
             `harness list runs` shows the verdicts";
         return Err(Failure::usage("it has no failure to repeat").hint(hint));
     };
     let Some(typed) = typed else { return Ok(gravest) };
-    let is_named = |failure: &&DistinctFailure| failure.id().starts_with(typed);
+    let is_named = |failure: &&Finding| failure.id().starts_with(typed);
     let matching = Vec::from_iter(failures.iter().filter(is_named));
     let amount = match matching[..] {
         [failure] => return Ok(failure),

@@ -1,7 +1,7 @@
 //! How often a failure occurs, and how many passing runs show that it has stopped.
 
 use crate::migrate;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ impl FailureRate {
     }
 
     /// Reads the rate of a run's failure that is stored without its trials. It has no runs if there is none.
-    pub(crate) fn read(folder: &RunFolder, failure: &DistinctFailure) -> Self {
+    pub(crate) fn read(folder: &RunFolder, failure: &Finding) -> Self {
         migrate::failure_rate(folder, failure).unwrap_or_default()
     }
 }

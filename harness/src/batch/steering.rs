@@ -6,7 +6,7 @@
 //! failure stays out longer.
 
 use faults::{Fault, Receipt};
-use reader::verdicts::failures::{DistinctFailure, Signature};
+use reader::verdicts::failures::{Finding, Signature};
 use reader::verdicts::judging;
 use records::RunFolder;
 use runner::plans::{Plan, Request};
@@ -74,7 +74,7 @@ impl Steering {
     }
 
     /// Learns from the `failures` of the finished run in `folder`.
-    pub(crate) fn add(&mut self, folder: &RunFolder, failures: &[DistinctFailure]) {
+    pub(crate) fn add(&mut self, folder: &RunFolder, failures: &[Finding]) {
         if failures.is_empty() || !self.is_enabled {
             return;
         }
@@ -88,7 +88,7 @@ impl Steering {
     }
 
     /// A wrong answer ends no faults, so it costs its class one run. Each crash or stall doubles the absence.
-    fn avoid_class(&mut self, failure: &DistinctFailure, receipts: &[Receipt]) {
+    fn avoid_class(&mut self, failure: &Finding, receipts: &[Receipt]) {
         let Some(suspect) = likeliest_class(failure, receipts) else { return };
         if !failure.halts_faults() {
             let absence = self.absences.entry(suspect.to_owned());
@@ -103,7 +103,7 @@ impl Steering {
         }
     }
 
-    fn avoid_spellings(&mut self, failure: &DistinctFailure, receipts: &[Receipt]) {
+    fn avoid_spellings(&mut self, failure: &Finding, receipts: &[Receipt]) {
         let Some(absence) = &mut self.spelling_absence else { return };
         if !receipts.iter().any(|receipt| varies_spelling_during(failure, receipt)) {
             return;
@@ -114,7 +114,7 @@ impl Steering {
     }
 
     /// A setting stops being a suspect as soon as a run has the same failure without it.
-    fn avoid_settings(&mut self, failure: &DistinctFailure, drawn: &[String]) {
+    fn avoid_settings(&mut self, failure: &Finding, drawn: &[String]) {
         if !failure.halts_faults() {
             return;
         }
@@ -171,7 +171,7 @@ fn absence_after(halts: u32) -> u32 {
 }
 
 /// Returns the class of the failure's first suspect. A failure that needs no fault has none.
-fn likeliest_class<'a>(failure: &DistinctFailure, receipts: &'a [Receipt]) -> Option<&'a str> {
+fn likeliest_class<'a>(failure: &Finding, receipts: &'a [Receipt]) -> Option<&'a str> {
     // The simulated power loss has no receipt. A run without this class tries no crash states.
     if failure.is_of_crash_state() {
         return Some(faults::PowerLoss.name());
@@ -181,7 +181,7 @@ fn likeliest_class<'a>(failure: &DistinctFailure, receipts: &'a [Receipt]) -> Op
 }
 
 /// Returns whether the load of a fault made clients send other spellings in the failure's window.
-fn varies_spelling_during(failure: &DistinctFailure, receipt: &Receipt) -> bool {
+fn varies_spelling_during(failure: &Finding, receipt: &Receipt) -> bool {
     let Some(seen_wrong) = failure.time else { return false };
     // The load begins when a fault starts to wait for its moment.
     let waited = receipt.strike().map_or(0, |strike| strike.waited.as_nanos() as u64);
@@ -215,8 +215,8 @@ mod tests {
         })
     }
 
-    fn failure(gravity: Gravity) -> DistinctFailure {
-        DistinctFailure { gravity, ..DistinctFailure::of_reason(Reason::NotServed) }
+    fn failure(gravity: Gravity) -> Finding {
+        Finding { gravity, ..Finding::of_reason(Reason::NotServed) }
     }
 
     /// Returns `--faults` of the runs after failures whose likeliest faults have these ids.
@@ -224,7 +224,7 @@ mod tests {
         let mut steering = Steering::of_classes(drawn.map(str::to_owned), classes.split(','));
         assert_eq!(steering.next_run().faults, None);
         for id in ids {
-            let failure = DistinctFailure { suspects: vec![*id, 30], ..failure(gravity) };
+            let failure = Finding { suspects: vec![*id, 30], ..failure(gravity) };
             steering.avoid_class(&failure, &receipts());
         }
         (0..11).map(|_| steering.next_run().faults.unwrap_or_default()).collect()
@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_failure_on_a_crash_state_leaves_out_power_losses() {
-        let failure = DistinctFailure { check: "states".to_owned(), ..failure(Gravity::Crash) };
+        let failure = Finding { check: "states".to_owned(), ..failure(Gravity::Crash) };
         let mut steering = Steering::of_classes(None, ["partition", "power-loss"].into_iter());
         steering.avoid_class(&failure, &[]);
         assert_eq!(steering.faults().as_deref(), Some("partition"));
@@ -263,7 +263,7 @@ mod tests {
         );
 
         let mut steering = Steering::of_classes(None, ["kill", "partition"].into_iter());
-        let calm = DistinctFailure { time: Some(Nanos(40)), ..failure(Gravity::Crash) };
+        let calm = Finding { time: Some(Nanos(40)), ..failure(Gravity::Crash) };
         steering.avoid_class(&calm, &receipts());
         assert_eq!(
             steering.faults(),
@@ -286,7 +286,7 @@ mod tests {
             let usual = Steering::of_classes(Some("all".to_owned()), ["kill"].into_iter());
             let mut steering = Steering { spelling_absence, ..usual };
             let [seen_right, time] = window.map(|time| Some(Nanos(time)));
-            let failure = DistinctFailure { seen_right, time, ..failure(Gravity::Crash) };
+            let failure = Finding { seen_right, time, ..failure(Gravity::Crash) };
             steering.avoid_spellings(&failure, &receipts());
             assert_eq!(steering.faults().as_deref(), expected, "{window:?}");
         }

@@ -8,7 +8,7 @@ use super::{CopyTrials, FailureRate, Likeness, Played, failed_code};
 use crate::exact::TestedFiles;
 use reader::output::terminal::announce;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, Reach};
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::judging;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::{LineFile, Record, RunFolder};
@@ -78,9 +78,9 @@ impl TrialLog {
     pub(crate) fn keep(
         &self,
         failed: &RunFolder,
-        failure: &DistinctFailure,
+        failure: &Finding,
         setup: &Played,
-        (trial, found): (&RunFolder, &[DistinctFailure]),
+        (trial, found): (&RunFolder, &[Finding]),
         outcome: TrialOutcome,
     ) {
         let run = match trial.root().strip_prefix(failed.root()) {
@@ -91,7 +91,7 @@ impl TrialLog {
             Err(_) => std::path::absolute(trial.root()).unwrap_or_default(),
         };
         let others = found.iter().filter(|other| other.id() != failure.id());
-        let beside = others.map(DistinctFailure::id).collect();
+        let beside = others.map(Finding::id).collect();
 
         let trial = KeptTrial { outcome, run, beside, ..self.untested(failure, setup) };
         match &self.pending {
@@ -101,16 +101,11 @@ impl TrialLog {
     }
 
     /// Notes a run that [was overtaken](KeptTrial::is_overtaken).
-    pub(crate) fn keep_overtaken(
-        &self,
-        failed: &RunFolder,
-        failure: &DistinctFailure,
-        setup: &Played,
-    ) {
+    pub(crate) fn keep_overtaken(&self, failed: &RunFolder, failure: &Finding, setup: &Played) {
         write(failed, &KeptTrial { is_overtaken: true, ..self.untested(failure, setup) });
     }
 
-    fn untested(&self, failure: &DistinctFailure, setup: &Played) -> KeptTrial {
+    fn untested(&self, failure: &Finding, setup: &Played) -> KeptTrial {
         KeptTrial {
             failure: failure.id(),
             outcome: TrialOutcome::Untested,
@@ -172,7 +167,7 @@ fn read(failed: &RunFolder) -> Vec<KeptTrial> {
 /// The trials of one failure on the versions that have it, the oldest first.
 pub(crate) struct KeptTrials {
     failed: RunFolder,
-    failure: DistinctFailure,
+    failure: Finding,
     trials: Vec<KeptTrial>,
     failing_versions: BTreeSet<String>,
     /// How many trials played the run's own plan, on any version.
@@ -183,16 +178,12 @@ pub(crate) struct KeptTrials {
 
 impl KeptTrials {
     /// Reads the trials of the `failed` run, and adds them to the `earlier` ones.
-    pub(crate) fn read(
-        failed: &RunFolder,
-        failure: &DistinctFailure,
-        earlier: Vec<KeptTrial>,
-    ) -> Self {
+    pub(crate) fn read(failed: &RunFolder, failure: &Finding, earlier: Vec<KeptTrial>) -> Self {
         Self::of(&[failed], failure, earlier, read(failed))
     }
 
     /// Reads the trials of one failure of several runs, which must not be empty.
-    pub(crate) fn read_all(failed: &[&RunFolder], failure: &DistinctFailure) -> Self {
+    pub(crate) fn read_all(failed: &[&RunFolder], failure: &Finding) -> Self {
         let mut trials = Vec::from_iter(failed.iter().flat_map(|run| read(run)));
         // The folders of retests sort by time.
         trials.sort_by(|a, b| a.run.cmp(&b.run));
@@ -201,7 +192,7 @@ impl KeptTrials {
 
     fn of(
         failed: &[&RunFolder],
-        failure: &DistinctFailure,
+        failure: &Finding,
         earlier: Vec<KeptTrial>,
         mut later: Vec<KeptTrial>,
     ) -> Self {
@@ -341,7 +332,7 @@ struct RunGroup {
 }
 
 impl RunGroup {
-    fn seek(&mut self, folder: &RunFolder, found: &[DistinctFailure]) {
+    fn seek(&mut self, folder: &RunFolder, found: &[Finding]) {
         for failure in found {
             let sought = SoughtFailure::new(failure.clone(), found.to_vec());
             self.sought.push((folder.clone(), sought, 0));
@@ -419,8 +410,8 @@ mod tests {
     use records::values::seed::Seed;
     use std::time::Duration;
 
-    fn crash(error: &str) -> DistinctFailure {
-        DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
+    fn crash(error: &str) -> Finding {
+        Finding::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
     }
 
     #[test]
@@ -533,7 +524,7 @@ mod tests {
             }
 
             let mut check = Check::new("crashes", verdict, "");
-            check.set_failures([crash("sought")]);
+            check.set_findings([crash("sought")]);
             let checks = vec![check, Check::new("coverage", Verdict::Valid, "")];
             series.add(
                 &plan,

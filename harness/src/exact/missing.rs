@@ -72,7 +72,7 @@ pub(super) fn excuse(verdict: &VerdictDocument, hints: &[String]) -> Option<Fail
         return None;
     }
     let mut failed =
-        verdict.checks.iter().filter(|check| check.verdict == Verdict::Invalid).peekable();
+        verdict.checks.iter().filter(|check| check.verdict() == Verdict::Invalid).peekable();
     let first = *failed.peek()?;
     let is_explained = failed.all(can_fail_from_missing_file);
     let why = format!("the machine lacks files, so this proves nothing: {}", first.message);

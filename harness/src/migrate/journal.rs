@@ -3,8 +3,8 @@
 //! Each run of version 1 has `symptoms`. Before 0.7.0, it had nothing else about its failures. A line that cannot be
 //! converted stays as it is, and the loader rejects it.
 
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
-use reader::verdicts::{Verdict, migrate};
+use reader::verdicts::failures::{Finding, Gravity, Signature};
+use reader::verdicts::{Doubt, Subject, Verdict, migrate};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -29,6 +29,17 @@ struct StoredRun {
     #[serde(default)]
     injected_faults: u64,
     effective_faults: u64,
+    /// The message of the first check that came to no decision.
+    undecided: Option<String>,
+    /// Absent if the run lacked more than classes of faults.
+    classes: Option<StoredClasses>,
+}
+
+#[derive(Deserialize)]
+struct StoredClasses {
+    tested: Vec<String>,
+    /// The untested classes that were requested.
+    missing: Vec<String>,
 }
 
 /// One way in which a check did not pass.
@@ -69,14 +80,11 @@ pub(crate) fn line(line: &mut Value, header: &Value) {
     // The oldest journals count only the faults that had an effect.
     run["injected_faults"] = json!(stored.injected_faults.max(stored.effective_faults));
 
-    // Without `failures`, or without the `obstacle` of an undecided run, only the symptoms say what happened.
+    // Without `failures`, only the symptoms say what happened.
     let flags = &header["plan"]["combinations"][stored.combination]["command"]["flags"];
-    let mut converted = (0..stored.symptoms.len()).map(|position| stored.failure(position, flags));
-    if run["failures"].is_null() && run["obstacle"].is_null() {
-        match stored.verdict {
-            Verdict::Invalid => run["failures"] = converted.collect(),
-            _ => run["obstacle"] = converted.next().into(),
-        }
+    if run["failures"].is_null() && stored.verdict == Verdict::Invalid {
+        let converted = (0..stored.symptoms.len()).map(|position| stored.failure(position, flags));
+        run["failures"] = converted.collect();
     }
     if run["reach"].is_null() {
         run["reach"] = json!({"failures": run.get("failures").unwrap_or(&json!([]))});
@@ -86,6 +94,15 @@ pub(crate) fn line(line: &mut Value, header: &Value) {
         let failures = run.pointer_mut(list).and_then(Value::as_array_mut);
         failures.into_iter().flatten().for_each(complete_failure);
     }
+    if let Some(failures) = run.get_mut("failures").and_then(Value::as_array_mut) {
+        let all = Vec::from_iter(failures.drain(..).map(migrate::occurrences));
+        failures.extend(all.iter().map(|occurrences| occurrences[0].clone()));
+        failures.extend(all.iter().flat_map(|occurrences| occurrences[1..].to_vec()));
+    }
+
+    let (doubts, tested) = stored.doubts_and_tests();
+    run["doubts"] = json!(doubts);
+    run["tested"] = json!(tested);
 }
 
 /// Adds the stored id of a failure, and the promise that 0.7.0 had only in its symptoms.
@@ -100,29 +117,41 @@ fn complete_failure(failure: &mut Value) {
 }
 
 impl StoredRun {
+    /// Returns the doubts of the run, and what it has tested. Only a lack of classes could be made up for.
+    fn doubts_and_tests(&self) -> (Vec<Doubt>, Vec<Subject>) {
+        let is_undecided = matches!(self.verdict, Verdict::Unknown | Verdict::Error);
+        let text = self.undecided.as_ref().or(is_undecided.then_some(&self.headline));
+        let faults =
+            |classes: &[String]| Vec::from_iter(classes.iter().cloned().map(Subject::Fault));
+        let tested = self.classes.as_ref().map_or(Vec::new(), |classes| faults(&classes.tested));
+        let missing = self.classes.as_ref().map_or(Vec::new(), |classes| faults(&classes.missing));
+        let doubts = match text {
+            None => Vec::new(),
+            Some(text) if missing.is_empty() => vec![Doubt::suspicious(text, "")],
+            Some(text) => {
+                missing.into_iter().map(|class| Doubt::untested(class, text, "")).collect()
+            }
+        };
+        (doubts, tested)
+    }
+
     /// Makes a failure of the symptom at `position`. `flags` are those of the run's command.
     fn failure(&self, position: usize, flags: &Value) -> Value {
         let symptom = &self.symptoms[position];
         let lines = self.proofs.get(position).and_then(|lines| lines.split_first());
         let (headline, proof) = lines.unwrap_or((&self.headline, &[]));
-        let (signature, stored_id) = match self.verdict {
-            Verdict::Invalid => {
-                let signature = Signature::new(symptom.check.clone().into(), symptom.identity());
-                (signature, Some(self.id(symptom, flags)))
-            }
-            _ => (Signature::new(FailureKind::Undecided, &symptom.check), None),
-        };
+        let signature = Signature::new(symptom.check.clone().into(), symptom.identity());
+        let stored_id = Some(self.id(symptom, flags));
 
         // Only the headline told a loss from other failures.
         let is_loss = headline.contains(" is lost");
         let gravity = if is_loss { Gravity::DataLoss } else { Gravity::WrongAnswer };
-        let mut failure = json!(DistinctFailure {
+        let mut failure = json!(Finding {
             stored_id,
             check: symptom.check.clone(),
-            verdict: self.verdict,
             headline: headline.clone(),
             faults_before: self.suspects.iter().cloned().collect(),
-            ..DistinctFailure::new(signature, gravity, &symptom.kind)
+            ..Finding::new(signature, gravity, &symptom.kind)
         });
         failure["proof"] = json!(proof);
         failure["promise"] = json!(symptom.promise);

@@ -5,7 +5,7 @@
 
 pub(crate) mod journal;
 
-use reader::verdicts::failures::{DistinctFailure, Reach};
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::record::read_json;
@@ -25,10 +25,7 @@ struct RateFile<R> {
 }
 
 /// Returns the rate of a run's failure from its `rate.json`.
-pub(crate) fn failure_rate<R: DeserializeOwned>(
-    run: &RunFolder,
-    failure: &DistinctFailure,
-) -> Option<R> {
+pub(crate) fn failure_rate<R: DeserializeOwned>(run: &RunFolder, failure: &Finding) -> Option<R> {
     let mut file = read_json::<RateFile<R>>(&run.rate_json(), "rate", 1).present()?;
     // A rate without an id could belong to any of several failures.
     if file.by_id.is_empty() && judging::read_failures(run).len() == 1 {

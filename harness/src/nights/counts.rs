@@ -1,11 +1,10 @@
 //! Counts the runs of each night that had a failure, and those that could have had it and did not.
 
 use super::commit;
-use super::groups::FailureGroup;
+use super::groups::{FailureGroup, one_per_run};
 use super::journal::NightJournal;
 use super::record::RunRecord;
 use crate::batch::{KeptTrial, Likeness, Played};
-use reader::verdicts::failures::FailureKind;
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::RunFolder;
 use serde::Serialize;
@@ -72,8 +71,8 @@ pub(super) fn count_runs<'a>(
         counts.push(NightCounts {
             started: &night.header.started,
             commit: night.header.commit.as_deref(),
-            failed: occurrences.len(),
-            passed: alike.iter().filter(|run| has_passed(run, group, &sought)).count(),
+            failed: one_per_run(occurrences).len(),
+            passed: alike.iter().filter(|run| has_passed(run, &sought)).count(),
             runs: alike.len(),
         });
     }
@@ -89,15 +88,7 @@ pub(super) fn sought(group: &FailureGroup<'_>) -> SoughtFailure {
 }
 
 /// Returns whether a run tested for the failure, and did not have it.
-pub(super) fn has_passed(
-    run: &RunRecord,
-    group: &FailureGroup<'_>,
-    sought: &SoughtFailure,
-) -> bool {
-    let failure = &group.failure;
-    if failure.signature.kind == FailureKind::Undecided {
-        return run.has_passed(&failure.check);
-    }
+pub(super) fn has_passed(run: &RunRecord, sought: &SoughtFailure) -> bool {
     sought.outcome(&run.reach, None) == TrialOutcome::Passed
 }
 
@@ -127,7 +118,7 @@ pub(crate) fn trials(folder: &RunFolder, sought: &SoughtFailure) -> Option<Vec<K
                 version: header.files.clone(),
                 run: night.run_folder(run).root().to_owned(),
                 is_overtaken: false,
-                beside: run.failures.iter().map(|recorded| recorded.failure.id()).collect(),
+                beside: run.distinct_failures().iter().map(|failure| failure.id()).collect(),
                 setup: Played::default(),
             });
         }

@@ -1,5 +1,6 @@
 //! The entries of `[[known]]` in a plan, and their conditions: a pattern for the log, and a class of faults.
 
+use reader::verdicts::Doubt;
 use records::values::exit::Failure;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
@@ -7,12 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use toml::{Table, Value};
 
-const KEYS: [&str; 4] = ["id", "reason", "log", "fault"];
+const KEYS: [&str; 5] = ["id", "doubt", "reason", "log", "fault"];
 
 /// The reason for each entry.
 pub(crate) type KnownEntries = BTreeMap<KnownEntry, String>;
 
-/// Which failures an entry accepts.
+/// Which findings an entry accepts, or which doubt.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct KnownEntry {
     pub(super) id: String,
@@ -33,16 +34,13 @@ impl KnownEntry {
         self.log.is_some() || self.fault.is_some()
     }
 
-    /// Returns whether the entry has a pattern for crashes. Their ids may vary, so the pattern takes the place of the id.
+    /// Returns whether the entry has a pattern for crashes, which is compared with their own output.
     pub(super) fn has_crash_pattern(&self) -> bool {
         self.log.is_some() && self.id.starts_with("crash-")
     }
 
-    /// Returns the classes of this entry, and of those that list the same failure with another fault.
-    pub(super) fn listed_faults<'a>(&self, known: &'a KnownEntries) -> Vec<&'a str> {
-        let has_other_pattern = |other: &Self| other.log.is_some() && other.log != self.log;
-        let alike = known.keys().filter(|other| other.id == self.id && !has_other_pattern(other));
-        alike.filter_map(|other| other.fault.as_deref()).collect()
+    pub(super) fn is_doubt(&self) -> bool {
+        Doubt::PREFIXES.iter().any(|prefix| self.id.starts_with(prefix))
     }
 }
 
@@ -140,12 +138,20 @@ fn parse(table: &Table) -> Result<(KnownEntry, String), Failure> {
         Some(Value::String(text)) => Ok(Some(text.clone())),
         Some(_) => Err(Failure::usage(format!("`{key}` takes one text, in quotes"))),
     };
-    let required = |key: &str| {
-        let missing =
-            || Failure::usage(format!("it has no `{key}`; each entry needs `id` and `reason`"));
-        optional(key)?.ok_or_else(missing)
-    };
+    let missing =
+        |key| Failure::usage(format!("it has no `{key}`; each entry needs `id` and `reason`"));
 
     let log = optional("log")?.as_deref().map(LogPattern::new).transpose()?;
-    Ok((KnownEntry { id: required("id")?, log, fault: optional("fault")? }, required("reason")?))
+    let doubt = optional("doubt")?;
+    let id = doubt.clone().or(optional("id")?).ok_or_else(|| missing("id"))?;
+    let entry = KnownEntry { id, log, fault: optional("fault")? };
+    if entry.is_doubt() != doubt.is_some() {
+        return Err(Failure::usage(format!("`{}` is under the wrong key", entry.id)).hint(
+            "`id` lists a failure, and `doubt` an id that begins with `untested-` or `suspicious-`",
+        ));
+    }
+    if doubt.is_some() && (entry.has_conditions() || table.contains_key("id")) {
+        return Err(Failure::usage("an entry with `doubt` has no other key than `reason`"));
+    }
+    Ok((entry, optional("reason")?.ok_or_else(|| missing("reason"))?))
 }

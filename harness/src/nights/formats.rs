@@ -1,5 +1,6 @@
 //! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
 
+use super::groups::one_per_run;
 use super::record::RecordedFailure;
 use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
@@ -28,10 +29,6 @@ pub(super) fn details(row: &FailureRow<'_>) -> Vec<(&'static str, String)> {
         let RecordedFailure { failure, proof, .. } = row.group.example().recorded;
         lines.push(("Example", failure.headline.clone()));
         lines.extend(proof.iter().map(|line| ("", line.clone())));
-    }
-    // One check can leave runs undecided for several reasons.
-    if row.verdict != Verdict::Invalid {
-        lines.extend(row.also.iter().map(|&title| ("Also", title.to_owned())));
     }
     lines.extend(row.notes());
     if row.nights.len() > 1 {
@@ -111,12 +108,10 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
 /// for what was not run.
 pub(super) fn junit(summary: &NightSummary<'_>) -> String {
     let mut cases: Vec<_> = summary.combinations.iter().map(|runs| case(summary, runs)).collect();
-    let verdict = if summary.gaps.is_empty() && !cases.is_empty() {
-        Verdict::Valid
-    } else {
-        Verdict::Unknown
-    };
-    let lines = summary.gaps.iter().map(|gap| format!("not tested: {gap}")).collect();
+    let untested = summary.gaps.iter().chain(&summary.missed_bugs);
+    let lines = Vec::from_iter(untested.map(|gap| format!("not tested: {gap}")));
+    let verdict =
+        if lines.is_empty() && !cases.is_empty() { Verdict::Valid } else { Verdict::Unknown };
     let message = [&[summary.counts()][..], &summary.warnings].concat().join(" · ");
     cases.push(TestCase { lines, ..TestCase::new("night", verdict, &message) });
     junit::suite("nightly", &summary.name, &cases)
@@ -134,7 +129,8 @@ fn case(
         let occurrences = row.group.latest().iter();
         // Only the occurrences in runs of this command.
         let own = occurrences.filter(|seen| seen.run.id.combination == runs[0].id.combination);
-        let Some(example) = own.clone().next() else { continue };
+        let own = one_per_run(&Vec::from_iter(own.copied()));
+        let Some(example) = own.first() else { continue };
         let RecordedFailure { failure, proof, promise, .. } = example.recorded;
         let (badge, _) = row.badge();
         let message = format!("{badge} {}: {}", row.id, failure.headline);
@@ -151,7 +147,17 @@ fn case(
         }
         case.lines.extend_from_slice(proof);
         case.lines.extend(row.notes().iter().map(|(label, text)| format!("{label}: {text}")));
-        case.lines.extend(own.map(|seen| seen.night.relative_folder(seen.run)));
+        case.lines.extend(own.iter().map(|seen| seen.night.relative_folder(seen.run)));
+    }
+
+    for doubt in summary.doubts.iter().filter(|doubt| doubt.command == *command) {
+        let (label, text) = doubt.note();
+        if case.verdict == Verdict::Valid || case.is_known {
+            case.verdict = Verdict::Unknown;
+            case.is_known = false;
+            case.message.clone_from(&text);
+        }
+        case.lines.push(format!("{label}: {text}"));
     }
     case
 }

@@ -77,10 +77,6 @@ fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
             @if row.occurs() {
                 dt { "Example" } dd { (link(summary.journal, row.runs[0], &failure.headline)) (paragraphs("note", proof)) }
                 @if !promise.is_empty() { dt { "Promise" } dd { (printable(promise)) } }
-                // One check can leave runs undecided for several reasons. Other failures have rows of their own.
-                @if row.verdict != Verdict::Invalid {
-                    @for reason in &row.also { dt { "Also" } dd { (printable(reason)) } }
-                }
             }
             @for (label, text) in row.notes() { dt { (label) } dd { (paragraphs("origin", [text])) } }
             @if row.nights.len() > 1 {

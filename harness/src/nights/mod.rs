@@ -2,18 +2,19 @@
 //!
 //! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
-//! several shards. `summary` is computed from journals alone: `groups` collects the runs of each failure, `counts` and
-//! `known` say how often it occurred and whether the plan lists it, `shared` what its runs have in common, `rows` gives
-//! it a status, and `classes` says which faults were tested. `html` and `formats` render the summary. `hunt` is a
-//! night that looks for the seeded bugs, and `series` summarizes the runs of `--count` as a night of one command.
+//! several shards. `summary` is computed from journals alone. `known` says which findings the plan accepts, and `doubts`
+//! which doubts stay open; these two decide the verdict. `groups` collects the findings of each failure, `counts` says
+//! how often it occurred, `shared` what its runs have in common, and `rows` gives it a status. `html` and `formats`
+//! render the summary. `hunt` is a night that looks for the seeded bugs, and `series` summarizes the runs of `--count`
+//! as a night of one command.
 //!
 //! `entry` is an entry of `[[known]]`, and `proposal` writes one.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
-mod classes;
 mod commit;
 mod counts;
+mod doubts;
 mod entry;
 pub(crate) mod execution;
 mod formats;
@@ -98,6 +99,17 @@ pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
 
     let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));
     (summary.verdict, finding + &missed.collect::<String>(), summary.counts())
+}
+
+/// Returns the kind of each failure of a night, with the entries that its summary proposes.
+#[cfg(test)]
+pub(crate) fn proposed_entries(journal: &NightJournal) -> Vec<(String, String)> {
+    let summary = NightSummary::new(journal, &[]);
+    let rows = summary.failures.iter();
+    rows.filter_map(|row| {
+        Some((row.group.failure.signature.kind.to_string(), row.entry_to_paste()?))
+    })
+    .collect()
 }
 
 /// Writes the summary of a night in all formats, and prints it.

@@ -1,44 +1,65 @@
-//! Proposes the entry of `[[known]]` that would accept a failure.
-//!
-//! The conditions are comments. What the runs have in common is only a guess at what the failure needs, and a pattern
-//! accepts more than one id, so the user turns them on.
+//! Proposes the narrowest entries of `[[known]]` that would accept a failure.
 
-use super::groups::FailureGroup;
+use super::entry::{KnownEntry, LogPattern};
+use super::groups::{FailureGroup, Occurrence};
+use super::known::accepts;
 use reader::output::terminal::style::escaped;
 use records::values::text::printable;
+use std::cmp::Reverse;
 
-pub(super) fn entry(id: &str, group: &FailureGroup<'_>) -> String {
-    // A string of JSON is a string of TOML too.
-    let id = serde_json::Value::from(printable(id));
+/// How many entries are proposed for one failure.
+const ENTRY_LIMIT: usize = 10;
+
+/// Returns an entry for each finding of the latest night that the earlier entries do not accept.
+pub(super) fn entries(group: &FailureGroup<'_>) -> String {
+    let mut findings = Vec::from_iter(group.latest());
+    // A finding without a fault needs an entry that accepts the others too.
+    findings.sort_by_key(|seen| (seen.is_under_neighbour(), !window(seen).is_empty()));
+
+    let mut entries: Vec<KnownEntry> = Vec::new();
+    for seen in findings {
+        let is_accepted =
+            entries.iter().any(|entry| accepts(entry, seen, &group.scope) == Some(true));
+        let id = group.scope.qualify(&seen.failure.id());
+        let entry = KnownEntry { id, log: pattern(seen), fault: fault(seen, group) };
+        if !is_accepted && !entries.contains(&entry) && entries.len() < ENTRY_LIMIT {
+            entries.push(entry);
+        }
+    }
+    Vec::from_iter(entries.iter().map(as_toml)).join("\n")
+}
+
+fn as_toml(KnownEntry { id, log, fault }: &KnownEntry) -> String {
+    let id = quoted(&printable(id));
     let mut text = format!("[[known]]\nid = {id}\nreason = \"why it may stay for now\"\n");
-    if let Some(pattern) = pattern(group) {
-        text += "# To accept exactly the crashes that print this, whatever their id:\n";
-        text += &format!("# log = {}\n", quoted(pattern));
+    if let Some(log) = log {
+        text += "# Remove the parts that are there by chance, or that an edit may change.\n";
+        text += &format!("log = {}\n", quoted(log.text()));
     }
-    if let Some(class) = fault(group) {
-        text += "# To accept the failure only with this fault in its window:\n";
-        text += &format!("# fault = {}\n", quoted(class));
-    }
+    text.extend(fault.iter().map(|class| format!("fault = {}\n", quoted(class))));
     text
 }
 
-/// Returns the pattern of the example, unless it has characters that a page must not show.
-fn pattern<'a>(group: &FailureGroup<'a>) -> Option<&'a str> {
-    let pattern = &group.example().failure.outputs.first()?.pattern;
-    (!pattern.is_empty() && escaped(pattern) == *pattern).then_some(pattern)
+/// Returns the pattern of a crash, unless it has characters that a page must not show.
+fn pattern(seen: &Occurrence<'_>) -> Option<LogPattern> {
+    let pattern = &seen.failure.outputs.first()?.pattern;
+    LogPattern::new(pattern).ok().filter(|_| escaped(pattern) == *pattern)
 }
 
-/// Returns a class that the windows of all runs have. A measured cause comes first, and then a suspect.
-fn fault<'a>(group: &FailureGroup<'a>) -> Option<&'a str> {
-    let example = group.example();
+fn window<'a>(seen: &Occurrence<'a>) -> Vec<&'a String> {
+    seen.failure.faults_in_window.iter().flatten().collect()
+}
+
+/// Returns the class in a finding's window that most windows have. Among equals, a measured cause comes first, and then
+/// a suspect.
+fn fault(seen: &Occurrence<'_>, group: &FailureGroup<'_>) -> Option<String> {
+    let own = window(seen);
     let needs = group.cause.iter().flat_map(|measured| &measured.cause.needs);
-    let in_window = example.failure.faults_in_window.iter().flatten();
-    let mut classes = needs.chain(&example.recorded.suspect_classes).chain(in_window);
-    let is_shared = |class: &&String| {
-        let mut runs = group.latest().iter();
-        runs.all(|seen| seen.has_fault(class) == Some(true) && seen.recurs_only_with(&[class]))
-    };
-    classes.find(is_shared).map(String::as_str).filter(|class| escaped(class) == *class)
+    let classes = needs.chain(&seen.recorded.suspect_classes).chain(own.iter().copied());
+    let share =
+        |class: &&String| group.latest().iter().filter(|it| window(it).contains(class)).count();
+    let classes = classes.filter(|class| own.contains(class) && escaped(class) == **class);
+    classes.min_by_key(|class| Reverse(share(class))).cloned()
 }
 
 /// Quotes a text for TOML. Single quotes keep the backslashes of a pattern readable.
@@ -46,6 +67,7 @@ fn quoted(text: &str) -> String {
     if text.contains('\\') && !text.contains('\'') {
         format!("'{text}'")
     } else {
+        // A string of JSON is a string of TOML too.
         serde_json::Value::from(text).to_string()
     }
 }

@@ -5,10 +5,11 @@ use super::plan::{RunId, system};
 use crate::batch::RunCommand;
 use faults::Receipt;
 use reader::output::exhibits::plain_lines;
-use reader::verdicts::ClassTests;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Reach};
+use reader::verdicts::failures::{FailureKind, Finding, Reach, distinct};
 use reader::verdicts::judging::{read_cluster_events, read_plan};
-use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, Violation, explanation};
+use reader::verdicts::{
+    Check, CheckName, Doubt, Subject, Verdict, VerdictDocument, Violation, explanation,
+};
 use records::RunFolder;
 use records::logs::LogReader;
 use records::values::text::{label, without_colours};
@@ -22,11 +23,11 @@ const LINE_LIMIT: usize = 300;
 /// How many bytes of each line of a log are compared with a pattern.
 const SEARCHED_BYTES: u64 = 1 << 16;
 
-/// A failure of a run, with the start of its proof.
+/// A finding of a run, with the start of its proof.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RecordedFailure {
     #[serde(flatten)]
-    pub(crate) failure: DistinctFailure,
+    pub(crate) failure: Finding,
     pub(super) proof: Vec<String>,
     /// The promise that was broken. Empty if the failure is not proven.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -60,26 +61,22 @@ pub(crate) struct RunRecord {
     /// Whether the run gave up the timers of fast rounds, because the machine was too busy.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_slower_timers: bool,
-    /// The distinct failures, the gravest first.
+    /// The first finding of each failure, the gravest first, and then the later ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<RecordedFailure>,
     /// For each pattern in the plan's `[[known]]`, whether a node has logged such a line. Crashes do not need that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) logged: BTreeMap<String, bool>,
-    /// Why the run is undecided, unless a failure says that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) obstacle: Option<RecordedFailure>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) doubts: Vec<Doubt>,
+    /// What the run makes up for in the other runs of its combination.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) tested: BTreeSet<Subject>,
     /// Which failures the run could have shown.
     pub(crate) reach: Reach,
-    /// Which classes the run has tested. `None` if anything else is undecided.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) classes: Option<ClassTests>,
-    /// The message of the first check that came to no decision, which an invalid verdict would hide.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) undecided: Option<String>,
-    /// The verdicts of all such checks, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) undecided_checks: BTreeMap<String, Verdict>,
+    /// The classes of `--faults all` that the run left to other seeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) unchosen: Vec<String>,
     /// The time from the start of the nodes to the last event.
     pub(crate) seconds: f64,
     /// How long the system needed to serve clients after the last fault.
@@ -112,7 +109,7 @@ impl RunRecord {
         runs: &Path,
     ) -> Self {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
-        let found = &document.failures;
+        let found = &document.findings();
         let receipts = match &folder {
             Some(folder) if !found.is_empty() => read_cluster_events(folder).0,
             _ => Vec::new(),
@@ -126,9 +123,17 @@ impl RunRecord {
             document.coverage.faults.iter().filter(|(_, class)| class.effective > 0),
         );
         let workload = plan.as_ref().map_or("", |plan| &plan.workload);
-        let is_undecided =
-            |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
-        let undecided = Vec::from_iter(document.checks.iter().filter(is_undecided));
+
+        let mut doubts = Vec::from_iter(document.doubts().cloned());
+        if document.checks.is_empty() {
+            doubts.push(Doubt::suspicious(
+                "the run has no verdict",
+                "`harness check RUN` judges what it recorded",
+            ));
+        }
+        for doubt in &mut doubts {
+            doubt.text = label(&doubt.text, LINE_LIMIT);
+        }
 
         Self {
             id,
@@ -143,16 +148,12 @@ impl RunRecord {
             has_slower_timers: false,
             failures: recorded_failures(found, document, workload, &receipts),
             logged: BTreeMap::new(),
-            obstacle: obstacle(found, document),
+            doubts,
+            tested: document.tested(),
             reach: Reach::of(document),
-            classes: document.class_tests(),
-            undecided: undecided.first().map(|check| label(&check.message, LINE_LIMIT)),
-            undecided_checks: undecided
-                .iter()
-                .map(|check| (check.name.clone(), check.verdict))
-                .collect(),
+            unchosen: document.unchosen_classes(),
             seconds: document.seconds.run,
-            recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
+            recovery_seconds: recovery.and_then(|check| check.details.seconds),
             operations: document.totals().total(),
             leader_changes: document.coverage.leader_changes,
             leaders_unobserved: document.leader_changes().is_none(),
@@ -189,39 +190,32 @@ impl RunRecord {
         self.logged.extend(unseen.iter().map(|log| (log.as_str().to_owned(), false)));
     }
 
-    pub(super) fn distinct_failures(&self) -> Vec<DistinctFailure> {
-        self.failures.iter().map(|recorded| recorded.failure.clone()).collect()
-    }
-
-    /// Returns whether every check of the run came to a decision, and this check found no failure.
-    pub(super) fn has_passed(&self, check: &str) -> bool {
-        self.undecided.is_none() && self.findings().all(|found| found.failure.check != check)
-    }
-
-    /// Returns the failures, and why the run is undecided.
-    pub(super) fn findings(&self) -> impl Iterator<Item = &RecordedFailure> {
-        self.failures.iter().chain(&self.obstacle)
+    pub(super) fn distinct_failures(&self) -> Vec<Finding> {
+        distinct(self.failures.iter().map(|recorded| &recorded.failure))
+            .into_iter()
+            .cloned()
+            .collect()
     }
 }
 
 fn recorded_failures(
-    found: &[DistinctFailure],
+    found: &[&Finding],
     document: &VerdictDocument,
     workload: &str,
     receipts: &[Receipt],
 ) -> Vec<RecordedFailure> {
     let mut recorded = Vec::new();
-    for failure in found {
+    for &failure in found {
         let Some(check) = failure.check_in(document) else { continue };
         let first_of_check = found.iter().find(|other| other.check == failure.check);
         // The exhibits of a check show only its first failure.
         let exhibits =
-            if first_of_check == Some(failure) { std::slice::from_ref(check) } else { &[] };
+            if first_of_check == Some(&failure) { std::slice::from_ref(check) } else { &[] };
 
         let headline = label(&failure.headline, LINE_LIMIT);
         let suspects = receipts.iter().filter(|receipt| failure.suspects.contains(&receipt.id));
         recorded.push(RecordedFailure {
-            failure: DistinctFailure { headline, ..failure.clone() },
+            failure: Finding { headline, ..failure.clone() },
             proof: short_proof(failure.violation_in(document), exhibits),
             promise: broken_promise(failure, check, workload),
             suspect_classes: suspects.map(|receipt| receipt.fault.clone()).collect(),
@@ -230,24 +224,7 @@ fn recorded_failures(
     recorded
 }
 
-/// Returns why a run is undecided. `None` if it is decided, or if one of the failures that were `found` says why.
-fn obstacle(found: &[DistinctFailure], document: &VerdictDocument) -> Option<RecordedFailure> {
-    let verdict = document.verdict;
-    if verdict == Verdict::Valid || found.iter().any(|failure| failure.verdict == verdict) {
-        return None;
-    }
-    let check = document.checks.iter().find(|check| check.verdict == verdict)?;
-    let failure =
-        DistinctFailure { headline: headline_of(check), ..DistinctFailure::of_undecided(check) };
-    Some(RecordedFailure {
-        proof: short_proof(check.violations.first(), std::slice::from_ref(check)),
-        promise: String::new(),
-        suspect_classes: BTreeSet::new(),
-        failure,
-    })
-}
-
-fn broken_promise(failure: &DistinctFailure, check: &Check, workload: &str) -> String {
+fn broken_promise(failure: &Finding, check: &Check, workload: &str) -> String {
     if failure.verdict != Verdict::Invalid {
         return String::new();
     }
@@ -259,11 +236,6 @@ fn broken_promise(failure: &DistinctFailure, check: &Check, workload: &str) -> S
         own.set_reason(Some(reason));
     }
     explanation::promise(&own, workloads::by_name(workload))
-}
-
-/// Returns the headline that a run would have with only this check.
-fn headline_of(check: &Check) -> String {
-    label(&explanation::headline(&VerdictDocument::of("", vec![check.clone()])), LINE_LIMIT)
 }
 
 /// Returns the first lines of the explanation of a violation, and of the exhibits of `checks`.

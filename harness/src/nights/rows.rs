@@ -4,16 +4,17 @@
 //! only a failure that was gone can be back. The same test finds the last good night.
 
 use super::counts::{NightCounts, count_runs};
-use super::groups::{FailureGroup, group};
+use super::entry::KnownEntry;
+use super::groups::{FailureGroup, group, one_per_run};
 use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
-use super::known::Listing;
+use super::known::objection;
 use super::proposal;
 use super::record::RunRecord;
 use super::shared;
 use crate::batch::{FailureRate, undecided_note};
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
-use reader::verdicts::failures::{FailureKind, Signature};
+use reader::verdicts::failures::Signature;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -74,8 +75,9 @@ pub(super) struct FailureRow<'a> {
     episode: Episode,
     #[serde(skip)]
     pub(super) group: FailureGroup<'a>,
+    /// The entries that have the id of the failure and do not accept it, each with the reason.
     #[serde(skip)]
-    pub(super) listing: Listing<'a>,
+    objections: Vec<(&'a KnownEntry, String)>,
     /// The nights to which `nights` belong.
     #[serde(skip)]
     journals: Vec<&'a NightJournal>,
@@ -90,24 +92,16 @@ struct Episode {
     gone: Option<usize>,
     /// The same for the previous episode.
     gone_before: Option<usize>,
-    /// How this episode differs from the earlier ones. It is no return then.
-    novelty: Option<&'static str>,
 }
 
 impl Episode {
     /// Returns the last episode of a failure. An occurrence after it was gone begins a new episode.
-    fn latest(group: &FailureGroup<'_>, nights: &[NightCounts<'_>]) -> Self {
+    fn latest(nights: &[NightCounts<'_>]) -> Self {
         let first = nights.iter().position(|night| night.failed > 0).unwrap_or_default();
-        let mut episode = Self { first, last: first, gone: None, gone_before: None, novelty: None };
+        let mut episode = Self { first, last: first, gone: None, gone_before: None };
         for (index, night) in nights.iter().enumerate().skip(first) {
             if night.failed > 0 && episode.gone.is_some() {
-                episode = Self {
-                    first: index,
-                    last: index,
-                    gone: None,
-                    gone_before: episode.gone,
-                    novelty: group.novelty(index),
-                };
+                episode = Self { first: index, last: index, gone: None, gone_before: episode.gone };
             } else if night.failed > 0 {
                 episode.last = index;
             } else if episode.chance(nights, &nights[episode.last + 1..=index]) <= GONE_CHANCE {
@@ -123,7 +117,7 @@ impl Episode {
             Some(_) => FailureStatus::Gone,
             None if self.last < tonight => FailureStatus::Absent,
             None if is_accepted => FailureStatus::Known,
-            None if self.gone_before.is_some() && self.novelty.is_none() => FailureStatus::Back,
+            None if self.gone_before.is_some() => FailureStatus::Back,
             None if self.first < tonight => FailureStatus::Old,
             None => FailureStatus::New,
         }
@@ -158,31 +152,35 @@ impl<'a> FailureRow<'a> {
     fn new(group: FailureGroup<'a>, journals: &[&'a NightJournal]) -> Self {
         let nights = count_runs(&group, journals);
         let tonight = nights.len() - 1;
-        let episode = Episode::latest(&group, &nights);
+        let episode = Episode::latest(&nights);
         let example = group.example();
 
-        let listing_in = |night: usize| match example.failure.verdict {
-            Verdict::Invalid => Listing::new(&group, &journals[night].header.plan),
-            _ => Listing::default(),
-        };
-        let listing = listing_in(tonight);
+        let entries_in = |night: usize| &journals[night].header.plan.known;
+        let known = group.entry.and_then(|entry| entries_in(tonight).get(entry));
         // An entry that is unchanged since before the failure came back must not accept the regression.
+        let is_same = |(old, reason): (&KnownEntry, &String)| {
+            Some(reason) == known && group.entry.is_some_and(|entry| entry.id == old.id)
+        };
         let is_left_over =
-            episode.gone_before.is_some() && listing.reason == listing_in(episode.first - 1).reason;
+            episode.gone_before.is_some() && entries_in(episode.first - 1).iter().any(is_same);
+        let objections = entries_in(tonight)
+            .keys()
+            .filter(|_| known.is_none() && example.failure.verdict == Verdict::Invalid);
+        let objections =
+            objections.filter_map(|entry| Some((entry, objection(entry, &example, &group.scope)?)));
 
-        // An episode that differs from the earlier ones is no return, so their nights do not count.
-        let oldest = if episode.novelty.is_some() { episode.first } else { 0 };
-        let earlier = nights[oldest..tonight].iter().filter(|night| night.failed > 0);
+        let earlier = nights[..tonight].iter().filter(|night| night.failed > 0);
+        let runs = one_per_run(group.latest());
         // A failure may come back through another bug.
         let cause = episode.gone_before.map_or(group.cause, |gone| group.cause_since(gone));
 
         let title = match journals[tonight].is_series {
             true => group.failure.title.clone(),
-            false => format!("{}: {}", group.subject, group.failure.title),
+            false => format!("{}: {}", group.scope.subject, group.failure.title),
         };
 
         Self {
-            id: group.id_in(&journals[tonight].header.plan),
+            id: group.scope.qualify(&group.failure.id()),
             verdict: example.failure.verdict,
             system: &example.run.system,
             title,
@@ -191,10 +189,11 @@ impl<'a> FailureRow<'a> {
             cause,
             fault: cause.and_then(|measured| measured.cause.needs.first()),
             also: group.other_titles(),
-            runs: group.latest().iter().map(|occurrence| occurrence.run).collect(),
-            undecided_runs: group.latest().iter().filter(|seen| seen.is_under_neighbour()).count(),
-            status: episode.status(tonight, listing.reason.is_some() && !is_left_over),
-            known: listing.reason,
+            runs: runs.iter().map(|seen| seen.run).collect(),
+            undecided_runs: runs.iter().filter(|seen| seen.is_under_neighbour()).count(),
+            status: episode.status(tonight, known.is_some() && !is_left_over),
+            known,
+            objections: objections.collect(),
             first_seen: earlier.clone().map(|night| night.started).min(),
             earlier_nights: earlier.count(),
             last_good: episode.last_good(&nights).map(|index| nights[index]),
@@ -202,7 +201,6 @@ impl<'a> FailureRow<'a> {
             nights,
             episode,
             group,
-            listing,
             journals: journals.to_vec(),
         }
     }
@@ -220,10 +218,15 @@ impl<'a> FailureRow<'a> {
         self.nights.iter().zip(self.journals.iter().map(|night| night.runs.len()))
     }
 
-    /// Returns the entry of a plan that would accept the failure, unless the plan has one.
+    /// Returns the entries that would accept the failure, unless the plan has one.
     pub(super) fn entry_to_paste(&self) -> Option<String> {
         let is_unlisted = self.occurs() && self.verdict == Verdict::Invalid && self.known.is_none();
-        (is_unlisted && self.tonight().can_advise()).then(|| proposal::entry(&self.id, &self.group))
+        (is_unlisted && self.tonight().can_advise()).then(|| proposal::entries(&self.group))
+    }
+
+    /// Returns whether an entry refers to this failure, whether it accepts it or not.
+    pub(super) fn is_listed_by(&self, entry: &KnownEntry) -> bool {
+        self.group.entry == Some(entry) || self.objections.iter().any(|(own, _)| *own == entry)
     }
 
     fn has_just_gone(&self) -> bool {
@@ -255,9 +258,8 @@ impl<'a> FailureRow<'a> {
     pub(super) fn notes(&self) -> Vec<(&'static str, String)> {
         let mut notes = vec![("Runs", self.frequency())];
         if self.occurs() {
-            let is_failure = self.group.failure.signature.kind != FailureKind::Undecided;
-            let faults = is_failure.then(|| shared::faults(&self.group));
-            let seen = faults.into_iter().chain(shared::combination(&self.group));
+            let seen =
+                [shared::faults(&self.group)].into_iter().chain(shared::combination(&self.group));
             notes.extend(seen.map(|text| ("Seen", text)));
         }
         notes.extend(self.cause_note().map(|text| ("Cause", text)));
@@ -273,7 +275,6 @@ impl<'a> FailureRow<'a> {
                 let bad = self.first_bad.label();
                 notes.push(("Since", format!("last good {good}, first bad {bad}")));
             }
-            notes.extend(self.episode.novelty.map(|text| ("Differs", text.to_owned())));
         }
 
         let can_advise = self.tonight().can_advise();
@@ -292,15 +293,14 @@ impl<'a> FailureRow<'a> {
         let conditions = self.conditions_note().unwrap_or_default();
         notes.extend(self.known.map(|reason| ("Listed", format!("{reason}{conditions}{advice}"))));
         if can_advise && self.status != FailureStatus::Gone {
-            notes.extend(self.listing.advice.clone().map(|text| ("Plan", text)));
+            notes.extend(self.objections.iter().map(|(_, text)| ("Plan", text.clone())));
         }
-        notes.extend(self.hidden_failure_warning().map(|text| ("Warning", text)));
         notes
     }
 
     /// Says which conditions of its entry the failure fits. With a pattern, the entry may have another id.
     fn conditions_note(&self) -> Option<String> {
-        let entry = self.listing.entries.first().filter(|entry| entry.has_conditions())?;
+        let entry = self.group.entry.filter(|entry| entry.has_conditions())?;
         let log = entry.log.iter().map(|_| "its `log`".to_owned());
         let conditions =
             Vec::from_iter(log.chain(entry.fault.iter().map(|class| format!("the fault {class}"))));
@@ -312,23 +312,8 @@ impl<'a> FailureRow<'a> {
         if let Some(Measurement { cause, run, .. }) = self.cause {
             return Some(format!("{cause} (measured on {run})"));
         }
-        if self.status == FailureStatus::Back {
-            return Some("unknown; another bug than before may fail in the same way".to_owned());
-        }
-        let id = &self.group.id;
-        (!self.group.lacked.is_empty())
-            .then(|| format!("unknown; these runs lacked a fault that {id} was measured to need"))
-    }
-
-    /// Warns if the plan accepts this failure, but another check of its runs came to no decision.
-    fn hidden_failure_warning(&self) -> Option<String> {
-        if self.status != FailureStatus::Known {
-            return None;
-        }
-        let reasons = Vec::from_iter(self.runs.iter().filter_map(|run| run.undecided.as_ref()));
-        let why = reasons.first()?;
-        let runs = count(reasons.len() as u64, "run");
-        Some(format!("{runs} may have missed another failure: {why}"))
+        (self.status == FailureStatus::Back)
+            .then(|| "unknown; another bug than before may fail in the same way".to_owned())
     }
 
     /// Says how many runs had the failure tonight or, if none did, how many have passed since it was last seen.

@@ -3,7 +3,7 @@
 //! These are observations. Runs differ in more than their faults, so only `shrink` can measure a cause.
 
 use super::counts::{has_passed, sought};
-use super::groups::{FailureGroup, Occurrence};
+use super::groups::{FailureGroup, Occurrence, one_per_run};
 use super::plan::subject;
 use faults::{Fault, PowerLoss};
 use reader::output::terminal::status::count;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// Names the faults that came before the failure in all runs of its latest night, and counts the passes without them.
 pub(super) fn faults(group: &FailureGroup<'_>) -> String {
-    let all = group.latest();
+    let all = one_per_run(group.latest());
     let each = if all.len() == 1 { "" } else { "each time " };
     if all.iter().all(|seen| seen.failure.is_of_crash_state()) {
         return format!("{each}on a copy of the files after a simulated power loss");
@@ -52,8 +52,8 @@ fn passes_without(class: &str, group: &FailureGroup<'_>) -> u64 {
     let sought = sought(group);
     let passes = night.runs.iter().filter(|run| {
         let lacks_class = !run.reach.classes.contains(class);
-        let is_alike = subject(night.command(run), &group.failure.check) == group.subject;
-        lacks_class && is_alike && has_passed(run, group, &sought)
+        let is_alike = subject(night.command(run), &group.failure.check) == group.scope.subject;
+        lacks_class && is_alike && has_passed(run, &sought)
     });
     passes.count() as u64
 }

@@ -1,8 +1,10 @@
 //! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
 
-use super::classes::{self, TestedClasses};
 use super::commit;
+use super::doubts::{self, OpenDoubt};
+use super::entry::KnownEntry;
 use super::journal::NightJournal;
+use super::known;
 use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{FailureRow, FailureStatus, rows};
@@ -16,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The format version of `night.json`.
 pub(super) const FORMAT: u32 = 1;
+/// How many doubts the pages show.
+const SHOWN_DOUBTS: usize = 20;
 
 #[derive(Serialize)]
 pub(super) struct NightSummary<'a> {
@@ -27,13 +31,18 @@ pub(super) struct NightSummary<'a> {
     pub(super) not_run: usize,
     /// Why parts of the plan were not tested. A night with a gap is not valid.
     pub(super) gaps: Vec<String>,
-    /// A sentence for each seeded bug whose runs found no violation.
+    /// The doubts that the plan does not list, and that no other run makes up for. A night with one is not valid.
+    pub(super) doubts: Vec<OpenDoubt<'a>>,
+    /// A sentence for each seeded bug whose runs found no violation. Such a night is not valid.
     pub(super) missed_bugs: Vec<String>,
     /// The classes of faults that were left out, which a valid night may have too.
     pub(super) warnings: Vec<String>,
-    /// How many unknown runs lack only classes that other runs have tested.
+    /// What the entries of the plan leave untested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    excused: Option<String>,
+    /// How many unknown runs have no open doubt.
     completed_by_others: u64,
-    /// The failures of this night, and the reasons of its undecided runs.
+    /// The failures of this night.
     #[serde(rename = "causes")]
     pub(super) failures: Vec<FailureRow<'a>>,
     /// The violations of the previous night that did not recur. Their `status` says whether that may be chance.
@@ -117,30 +126,39 @@ impl<'a> NightSummary<'a> {
         let totals = NightTotals::new(journal);
         let planned = plan.runs(shard);
         let mut combinations = runs_by_combination(journal);
-        let mut gaps = untested_parts(journal, &planned, &combinations);
+        let gaps = untested_parts(journal, &planned, &combinations);
         combinations.retain(|combination| !combination.runs.is_empty());
 
         let rows = rows(journal, earlier);
-        let has_row = |entry| rows.iter().any(|row| row.listing.entries.contains(&entry));
-        let unseen_known =
-            plan.known.keys().filter(|entry| !has_row(*entry)).map(|entry| &entry.id).collect();
+        let is_unseen = |entry: &&KnownEntry| {
+            !entry.is_doubt() && !rows.iter().any(|row| row.is_listed_by(entry))
+        };
+        let unseen_known = plan.known.keys().filter(is_unseen).map(|entry| &entry.id).collect();
         let (failures, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(FailureRow::occurs);
         // A failure can be gone only if the night was complete.
         let (gone, absent) =
             others.into_iter().partition(|row| gaps.is_empty() && is_retested(row, journal));
 
-        // The worst failure comes first, so if that one is known, every violation is.
-        let are_all_known = failures.first().is_some_and(|row| row.status == FailureStatus::Known);
-        if are_all_known {
-            gaps.extend(hidden_gaps(journal, &combinations));
-        }
+        let doubts = doubts::open(journal);
+        let has_doubt =
+            |run| doubts.iter().flat_map(|doubt| &doubt.runs).any(|own| std::ptr::eq(*own, run));
+        let unknown_runs = journal.runs.iter().filter(|run| run.verdict == Verdict::Unknown);
+        let completed_by_others = unknown_runs.filter(|run| !has_doubt(*run)).count() as u64;
+        let missed_bugs = missed_bugs(journal);
 
-        // A run that only left classes untested counts as decided if other runs tested them.
-        let tested = TestedClasses::of(journal);
-        let completed_by_others =
-            journal.runs.iter().filter(|run| tested.completes(run)).count() as u64;
-        let is_decided = totals.unknown + totals.error == completed_by_others
-            && failures.iter().all(|row| row.verdict == Verdict::Invalid);
+        let is_unaccepted = |row: &FailureRow<'_>| {
+            row.verdict == Verdict::Invalid && row.status != FailureStatus::Known
+        };
+        let has_tested_all = gaps.is_empty() && (missed_bugs.is_empty() || journal.is_series);
+        let verdict = if failures.iter().any(is_unaccepted) {
+            Verdict::Invalid
+        } else if totals.error == totals.runs() {
+            Verdict::Error
+        } else if doubts.is_empty() && totals.error == 0 && has_tested_all {
+            Verdict::Valid
+        } else {
+            Verdict::Unknown
+        };
 
         Self {
             format: FORMAT,
@@ -148,17 +166,14 @@ impl<'a> NightSummary<'a> {
                 Shard::SINGLE => plan.name.clone(),
                 Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
             },
-            verdict: match &totals {
-                NightTotals { invalid: 1.., .. } if !are_all_known => Verdict::Invalid,
-                NightTotals { valid: 0, invalid: 0, unknown: 0, .. } => Verdict::Error,
-                _ if is_decided && gaps.is_empty() => Verdict::Valid,
-                _ => Verdict::Unknown,
-            },
+            verdict,
             totals,
             not_run: planned.len().saturating_sub(journal.runs.len()),
             gaps,
-            missed_bugs: missed_bugs(journal),
-            warnings: classes::warnings(journal),
+            doubts,
+            missed_bugs,
+            warnings: doubts::warnings(journal),
+            excused: known::excused(plan),
             completed_by_others,
             failures,
             gone,
@@ -170,7 +185,7 @@ impl<'a> NightSummary<'a> {
         }
     }
 
-    /// Splits the failures into those of invalid runs and those of undecided runs.
+    /// Splits the failures into the proven ones, and the stalls of a system that claims no limit.
     pub(super) fn split_failures(&self) -> (&[FailureRow<'a>], &[FailureRow<'a>]) {
         self.failures.split_at(self.failures.partition_point(|row| row.verdict == Verdict::Invalid))
     }
@@ -191,7 +206,11 @@ impl<'a> NightSummary<'a> {
             ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
         });
         let warnings = self.warnings.iter().map(|text| ("Warning", text.clone()));
-        gaps.chain(warnings).chain(missed).chain(unseen)
+        let doubts = self.doubts.iter().take(SHOWN_DOUBTS).map(OpenDoubt::note);
+        let hidden = self.doubts.len().checked_sub(SHOWN_DOUBTS).filter(|more| *more > 0);
+        let hidden = hidden.map(|more| ("Doubts", format!("night.json has {more} more")));
+        let excused = self.excused.clone().map(|text| ("Excused", text));
+        doubts.chain(hidden).chain(gaps).chain(missed).chain(excused).chain(warnings).chain(unseen)
     }
 
     /// Returns the labelled commands to copy for the example of a failure.
@@ -202,13 +221,9 @@ impl<'a> NightSummary<'a> {
         }
 
         let run = shell_path(&self.journal.run_folder(example).root().to_string_lossy());
-        let occurrence = row.group.example();
-        let failure = occurrence.failure;
-        if example.obstacle.as_ref() == Some(occurrence.recorded) {
-            return vec![("Logs", format!("harness logs {run}"))];
-        }
+        let failure = row.group.example().failure;
         // `--around`, and by default `shrink` and `retest`, follow the gravest failure of the run.
-        let (choice, around) = if *failure == example.failures[0].failure {
+        let (choice, around) = if failure.signature == example.failures[0].failure.signature {
             (String::new(), " --around violation")
         } else {
             (format!(" --failure {}", shell_word(&failure.id())), "")
@@ -262,7 +277,7 @@ impl<'a> NightSummary<'a> {
             (valid, "valid"),
             (invalid, "invalid"),
             (unknown - self.completed_by_others, "unknown"),
-            (self.completed_by_others, "lacking only classes that other runs tested"),
+            (self.completed_by_others, "lacking only what other runs tested or the plan lists"),
             (error, "with an error"),
             (
                 self.not_run as u64,
@@ -360,49 +375,6 @@ fn is_retested(row: &FailureRow<'_>, journal: &NightJournal) -> bool {
     let failed_last_night = matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
     let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
     failed_last_night && judged.any(|run| run.system == row.system)
-}
-
-/// Returns the reasons why a night must not pass although all its failures are known: the failed runs hide that another
-/// check reached no verdict, or that no node ever takes over.
-fn hidden_gaps(journal: &NightJournal, combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
-    let has_failover = |run: &&RunRecord| run.reach.failover() == Some(true);
-    let with_failover = Vec::from_iter(journal.runs.iter().filter(has_failover));
-
-    let mut gaps = BTreeSet::new();
-    for CombinationRuns { command, runs } in combinations {
-        let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
-        let undecided_checks = BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks));
-        for (check, verdict) in undecided_checks {
-            let is_workload = workloads::all().iter().any(|workload| workload.check() == *check);
-            let is_untested = runs.iter().all(|run| run.undecided_checks.contains_key(check));
-            if *verdict == Verdict::Error {
-                gaps.insert(format!("the check {check} had an error in a run of `{command}`"));
-            } else if is_workload && is_untested {
-                gaps.insert(format!("the check {check} decided no run of `{command}`"));
-            }
-        }
-
-        let silent = runs.iter().filter(|run| run.reach.is_silent_after_crash());
-        for run in silent {
-            if !with_failover.iter().any(|other| have_same_setup(journal, run, other)) {
-                let size =
-                    run.nodes.map(|nodes| format!(" with {nodes} nodes")).unwrap_or_default();
-                gaps.insert(format!(
-                    "no write succeeded after a known crash in `{command}`, and no run of that setup saw a failover; \
-                     fix the crash, or add runs{size} that kill, pause or cut off the leader"
-                ));
-            }
-        }
-    }
-    gaps
-}
-
-/// Returns whether two runs had the same system, number of nodes, and flags that affect a failover.
-fn have_same_setup(journal: &NightJournal, one: &RunRecord, other: &RunRecord) -> bool {
-    let flags = ["shards", "relays", "heartbeat", "election", "pre-vote", "upgrade-to"];
-    let values = |run| flags.map(|flag| journal.command(run).value(flag));
-    let has_same_size = one.nodes.is_some() && one.nodes == other.nodes;
-    one.system == other.system && has_same_size && values(one) == values(other)
 }
 
 /// Returns a sentence for each seeded bug that had judged runs, but no invalid one.

@@ -131,7 +131,11 @@ fn given_up_after(plan: &Plan) -> Option<Duration> {
 
 /// Returns whether a run that ended early may be forgotten: it has found nothing, and nobody has interrupted it.
 fn is_replaceable(result: &RunResult) -> bool {
-    result.exit == Exit::Unknown && result.verdict.failures.is_empty()
+    // Slower timers explain why too little succeeded, but no other suspicion.
+    let others = result.verdict.checks.iter().filter(|check| !check.judges_liveness());
+    let is_unsuspicious =
+        others.flat_map(|check| &check.doubts).all(|doubt| doubt.subject().is_some());
+    result.exit == Exit::Unknown && result.verdict.failures.is_empty() && is_unsuspicious
 }
 
 /// Executes one run in its own folder. With `--json`, a failed run prints a document too.

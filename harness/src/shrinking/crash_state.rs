@@ -3,14 +3,14 @@
 use crate::args::ShrinkArgs;
 use crate::runs::{PlaySettings, measure_rate};
 use reader::output::terminal::{self, style::Style};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 
 /// Measures and prints how often the run in `folder` has the `wanted` failure.
 pub(super) fn measure(
     folder: &RunFolder,
-    wanted: &DistinctFailure,
+    wanted: &Finding,
     args: &ShrinkArgs,
 ) -> Result<Exit, Failure> {
     let settings =

@@ -7,7 +7,7 @@ use crate::batch::{Jobs, Played, RunPool, Throttle, TrialLog};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::{DistinctFailure, Reach};
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use reader::verdicts::{Verdict, VerdictDocument, explanation, judging};
 use records::values::duration;
@@ -89,9 +89,9 @@ struct StartedRun {
 pub(super) struct RealTrials<'a> {
     run: &'a RunFolder,
     folder: PathBuf,
-    wanted: &'a DistinctFailure,
+    wanted: &'a Finding,
     /// All failures of the `run`.
-    beside: Vec<DistinctFailure>,
+    beside: Vec<Finding>,
     original_time: Duration,
     args: &'a ShrinkArgs,
     jobs: Jobs,
@@ -113,7 +113,7 @@ pub(super) struct RealTrials<'a> {
 impl<'a> RealTrials<'a> {
     pub(super) fn new(
         run: &'a RunFolder,
-        wanted: &'a DistinctFailure,
+        wanted: &'a Finding,
         original_time: Duration,
         jobs: Jobs,
         log: TrialLog,
@@ -297,7 +297,7 @@ impl<'a> RealTrials<'a> {
         let folder = RunFolder::at(&self.folder.join(&document.run));
         // The time of the original run says nothing about when this schedule fails.
         let faults_before = trial.candidate.classes();
-        let expected = DistinctFailure { faults_before, time: None, ..self.wanted.clone() };
+        let expected = Finding { faults_before, time: None, ..self.wanted.clone() };
         let sought = SoughtFailure::new(expected, self.beside.clone());
         let outcome = sought.outcome(&Reach::of(&document), None);
         let seen = self.wanted.among(found).filter(|_| outcome == TrialOutcome::Failed);
@@ -333,7 +333,7 @@ impl<'a> RealTrials<'a> {
         } else if is_cut_short && !trial.is_reduction() {
             // Another failure has ended the run before the wanted one had all its chances.
             trial.cut_short += 1;
-            trial.other_failures.extend(found.iter().map(DistinctFailure::id));
+            trial.other_failures.extend(found.iter().map(Finding::id));
             // Further short runs are cheaper than full ones, unless the other failure mostly comes first.
             if trial.cut_short > 2 * trial.hits + 1 {
                 trial.candidate.fixed.flags.remove("fail-fast");

@@ -33,7 +33,7 @@ use execution::{Ending, RealTrials};
 use faults::Receipt;
 use publish::FailedRun;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::{DistinctFailure, Gravity};
+use reader::verdicts::failures::{Finding, Gravity};
 use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
@@ -109,7 +109,7 @@ fn starts(FailedRun { folder, plan, wanted, .. }: &FailedRun) -> Vec<Candidate> 
 fn ranked_starts(
     calm: &Candidate,
     plan: &Plan,
-    wanted: &DistinctFailure,
+    wanted: &Finding,
     mut receipts: Vec<Receipt>,
     observations: &[Observation],
 ) -> Vec<Candidate> {
@@ -153,7 +153,7 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
     })?;
     let mut failures = judging::read_failures(folder);
     // Failures on crash states come last, so that they are the default only if there is no other.
-    failures.sort_by_key(DistinctFailure::is_of_crash_state);
+    failures.sort_by_key(Finding::is_of_crash_state);
     let wanted = choose_failure(&failures, typed)?.clone();
     let mut plan = Plan::from(judging::read_plan(folder)?);
     plan.base_directory = judging::original_directory(folder);

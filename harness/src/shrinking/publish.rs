@@ -8,7 +8,7 @@ use super::trial::{CONTROL_RUNS, Trial};
 use reader::output::report::{self, markdown::escape};
 use reader::output::terminal::{self, status::count, style::Style};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use records::causes::{self, MeasuredCause};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
@@ -23,7 +23,7 @@ pub(super) struct FailedRun {
     pub(super) folder: RunFolder,
     pub(super) plan: Plan,
     pub(super) document: VerdictDocument,
-    pub(super) wanted: DistinctFailure,
+    pub(super) wanted: Finding,
     /// Where the shrunk schedule goes. Its steps go beside it.
     pub(super) schedule: PathBuf,
 }

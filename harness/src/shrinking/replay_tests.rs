@@ -15,7 +15,7 @@ use crate::batch::RunCommand;
 use crate::runs::first_plan;
 use fake_environment::FakeEnvironment;
 use faults::{MomentLog, Nemesis, Random, Receipt};
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use records::values::exit::Failure;
 use records::{Observation, RunFolder, moments, write_text};
 use runner::plans::{Plan, Subject};
@@ -134,8 +134,7 @@ fn cuts(plan: &Plan, mut receipts: Vec<Receipt>) -> Vec<Candidate> {
     let mut random = Random::new(plan.seed.0, 0);
     receipts.truncate(1 + random.below(receipts.len().max(1) as u64) as usize);
     receipts.drain(..receipts.len().saturating_sub(CUT_FAULTS));
-    let mut failure =
-        DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
+    let mut failure = Finding::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
     failure.suspects = receipts.iter().rev().step_by(3).take(2).map(|it| it.id).collect();
 
     // With a known leader, the schedules name roles instead of nodes.

@@ -10,7 +10,7 @@
 use super::candidate::{Candidate, Variant, removals};
 use faults::Random;
 use history::{Nanos, Operation, Outcome};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging::CheckInput;
 use records::RunFolder;
 use serde::Deserialize;
@@ -34,17 +34,13 @@ const TURNS: u64 = 2;
 const LEAST_TIME: Duration = Duration::from_secs(12);
 
 /// Returns the difference that proves the `wanted` failure in a run, if it is a failure of that kind.
-pub(super) fn difference(run: &RunFolder, wanted: &DistinctFailure) -> Option<Difference> {
+pub(super) fn difference(run: &RunFolder, wanted: &Finding) -> Option<Difference> {
     let history = CheckInput::from_folder(run).ok()?.history;
     api::differences(&history).into_iter().find(|found| found.signature == wanted.signature.detail)
 }
 
 /// Returns a copy of `candidate` whose objects get the requests that led to the `wanted` failure of `run`.
-pub(super) fn of_failure(
-    candidate: &Candidate,
-    run: &RunFolder,
-    wanted: &DistinctFailure,
-) -> Candidate {
+pub(super) fn of_failure(candidate: &Candidate, run: &RunFolder, wanted: &Finding) -> Candidate {
     // This workload ignores the keys, so there are none to shrink.
     let candidate = Candidate { keys: 1, least_keys: 1, ..candidate.clone() };
     if let Some(difference) = difference(run, wanted) {

@@ -4,7 +4,7 @@
 use super::candidate::Candidate;
 use faults::{Entry, Heal, Partition, PartitionShape, PeerScope, Target, Trigger};
 use reader::output::terminal::status::count;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::{VerdictDocument, explanation};
 use records::values::duration::text;
 use runner::plans::{ClientCounts, Plan};
@@ -25,7 +25,7 @@ pub(super) fn steps(
     candidate: &Candidate,
     plan: &Plan,
     example: &VerdictDocument,
-    failure: &DistinctFailure,
+    failure: &Finding,
 ) -> Vec<String> {
     let mut cluster_step = cluster(candidate, plan);
     let mut clients_step = clients(candidate, plan);
@@ -88,7 +88,7 @@ pub(super) fn side_effects(candidate: &Candidate) -> Vec<String> {
 }
 
 /// Returns the last step: what the system promises, and how `example` broke the promise.
-fn expectation(plan: &Plan, example: &VerdictDocument, failure: &DistinctFailure) -> String {
+fn expectation(plan: &Plan, example: &VerdictDocument, failure: &Finding) -> String {
     let broken = failure.check_in(example);
     let promise =
         broken.map(|check| explanation::promise(check, plan.workload())).unwrap_or_default();

@@ -12,9 +12,11 @@
 
 use history::History;
 use reader::output::terminal::progress::{Progress, busy};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging::{self, CheckInput, CheckOptions};
-use reader::verdicts::{Check, CheckName, Mark, Reason, Seconds, Verdict, VerdictDocument};
+use reader::verdicts::{
+    Check, CheckName, Doubt, Mark, Reason, Seconds, Subject, Verdict, VerdictDocument,
+};
 use records::event::Event;
 use records::values::exit::Failure;
 use records::values::text::thousands;
@@ -73,7 +75,7 @@ fn judge(mut history: History, options: &CheckOptions) -> Result<VerdictDocument
 
 /// Returns the id of the gravest failure of a history.
 fn gravest_id(history: History, options: &CheckOptions) -> Option<String> {
-    judge(history, options).ok()?.failures.first().map(DistinctFailure::id)
+    judge(history, options).ok()?.failures.first().map(Finding::id)
 }
 
 /// Returns the check `promises` of an episode that has broken one.
@@ -84,12 +86,12 @@ fn broken_promise(episode: &Episode) -> Option<Check> {
 
     let message = format!("{name}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
     let mut check = Check::of(CheckName::Promises, Verdict::Invalid, message)
-        .fact("episode", number)
-        .fact("promise", name.clone());
+        .figure("episode", number)
+        .figure("promise", name.clone());
     check.set_broken_rule(promise.sentence);
 
-    let failure = DistinctFailure::of_check(&check, promise.code, promise.title);
-    check.set_failures([failure]);
+    let failure = Finding::of_check(&check, promise.code, promise.title);
+    check.set_findings([failure]);
     Some(check)
 }
 
@@ -152,7 +154,7 @@ impl Totals {
         self.promises = broken_promise(&small);
         if wanted.is_some() {
             let mut judged = judge(small.history, options)?;
-            self.worst = Some(judged.checks.remove(0).fact("episode", small.number));
+            self.worst = Some(judged.checks.remove(0).figure("episode", small.number));
         }
         self.smallest = Some(described);
         Ok(())
@@ -162,11 +164,10 @@ impl Totals {
     fn add_verdict(&mut self, mut judged: VerdictDocument, episode: u64) {
         // The first check is that of linearizability.
         let check = judged.checks.remove(0);
-        self.judged_keys +=
-            check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
-        let worst_so_far = self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict);
-        if check.verdict > worst_so_far {
-            self.worst = Some(check.fact("episode", episode));
+        self.judged_keys += check.details.keys.unwrap_or(0);
+        let worst_so_far = self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict());
+        if check.verdict() > worst_so_far {
+            self.worst = Some(check.figure("episode", episode));
         }
         match &mut self.document {
             None => self.document = Some(judged),
@@ -191,7 +192,7 @@ impl Totals {
 
     fn failed(&self) -> bool {
         self.promises.is_some()
-            || self.worst.as_ref().is_some_and(|check| check.verdict == Verdict::Invalid)
+            || self.worst.as_ref().is_some_and(|check| check.verdict() == Verdict::Invalid)
     }
 
     /// Returns the verdict over all episodes, and the shrunk episode if there is one.
@@ -214,9 +215,8 @@ impl Totals {
             document.checks = vec![linearizable, promises, coverage];
         }
 
-        document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
-        document.list_failures();
+        document.sum_up();
 
         document.coverage.leader_changes = event_counts
             .get(LEADER_CHANGES)
@@ -243,8 +243,8 @@ impl Totals {
         let histories = self.judged_histories;
         let text = format!("{keys} keys in {histories} histories");
         Check::of(CheckName::Linearizable, Verdict::Valid, text)
-            .fact("keys", keys)
-            .fact("histories", histories)
+            .figure("keys", keys)
+            .figure("histories", histories)
     }
 
     /// Returns what the oracle found, with the actions and the steps of the shrunk episode if an episode failed.
@@ -258,10 +258,10 @@ impl Totals {
             None => Check::of(CheckName::Promises, Verdict::Valid, kept.to_owned()),
         };
         match &self.smallest {
-            Some(shrunk) if self.has_shards => check.fact("steps", shrunk.steps.clone()),
-            Some(shrunk) => {
-                check.fact("actions", shrunk.actions.clone()).fact("steps", shrunk.steps.clone())
-            }
+            Some(shrunk) if self.has_shards => check.figure("steps", shrunk.steps.clone()),
+            Some(shrunk) => check
+                .figure("actions", shrunk.actions.clone())
+                .figure("steps", shrunk.steps.clone()),
             None => check,
         }
     }
@@ -283,14 +283,15 @@ impl Totals {
             Check::of(CheckName::Coverage, Verdict::Valid, counts.join(" · "))
         } else {
             let text = format!("there were no {}", missing.join(", no "));
-            let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, text);
-            check.hints.push("a longer `--seconds` gives everything more chances".to_owned());
+            let remedy = "a longer `--seconds` gives everything more chances";
+            let doubt = Doubt::untested(Subject::Work, text, remedy);
+            let mut check = Check::doubted(CheckName::Coverage, doubt);
             check.set_reason(self.failed().then_some(Reason::EndedEarly));
             check
         };
 
         for (name, count) in &self.event_counts {
-            check = check.fact(&name.replace(' ', "_"), *count);
+            check = check.figure(&name.replace(' ', "_"), *count);
         }
         check
     }

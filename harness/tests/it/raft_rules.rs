@@ -109,7 +109,12 @@ fn the_simulated_raft_is_never_accused() {
     let seeds = std::env::var("RAFT_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         let check = judge(seed, Bugs::NONE);
-        assert_eq!(check.verdict, Verdict::Valid, "seed {seed}: {:#?}", check.facts.get("proofs"));
+        assert_eq!(
+            check.verdict(),
+            Verdict::Valid,
+            "seed {seed}: {:#?}",
+            check.facts.get("proofs")
+        );
     }
 }
 

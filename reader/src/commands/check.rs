@@ -202,7 +202,7 @@ fn certify(
 ) -> Result<(), Failure> {
     // The first check is the workload's.
     let Some(check) = document.checks.first_mut() else { return Ok(()) };
-    let why = match (check.verdict, check.known_name()) {
+    let why = match (check.verdict(), check.known_name()) {
         (Verdict::Valid, _) if check.weaker_promise().is_some() && orders.is_empty() => {
             "only a linearizable history has a certificate"
         }
@@ -254,7 +254,7 @@ fn judge_and_save(
         && let Err(failure) = save(&folder, &judged.recorded, document)
     {
         // A violation that was found is reported even if the verdict file cannot be written.
-        match document.checks.iter_mut().find(|check| check.verdict == Verdict::Invalid) {
+        match document.checks.iter_mut().find(|check| check.verdict() == Verdict::Invalid) {
             Some(check) => check.warnings.push(failure.to_string()),
             None => return Err(failure),
         }

@@ -9,7 +9,6 @@ use crate::output::report::{self, Inputs};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::{self, style::Style};
 use crate::verdicts::Verdict;
-use crate::verdicts::fact;
 use crate::verdicts::judging::{self, STDIN};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
@@ -95,9 +94,9 @@ fn beyond_history(path: &Path) -> Option<String> {
     // malformed answers.
     let (workload, others) = verdict.checks.split_first()?;
     let workload = Some(workload).filter(|workload| {
-        workload.verdict == Verdict::Unknown || workload.has(fact::WRONG_ANSWERS)
+        workload.verdict() == Verdict::Unknown || !workload.details.wrong_answers.is_empty()
     });
-    let others = others.iter().filter(|check| check.verdict != Verdict::Valid);
+    let others = others.iter().filter(|check| check.verdict() != Verdict::Valid);
     let names: Vec<&str> = workload.into_iter().chain(others).map(|check| &*check.name).collect();
     (!names.is_empty()).then(|| {
         format!("the history alone may not show why the run did not pass: {}", names.join(", "))

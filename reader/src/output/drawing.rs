@@ -3,7 +3,7 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use crate::verdicts::explanation::{ORIGIN, fault_bars, needed_rows, suspects};
+use crate::verdicts::explanation::{fault_bars, needed_rows, suspects};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use checker::timeline::gaps;
 use history::{History, Operation, Outcome};
@@ -156,7 +156,7 @@ fn span(row: &OperationRow) -> (u64, Option<u64>) {
 fn bands(check: &Check, number: usize, origin: u64, length: u64) -> Vec<Band> {
     let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
     // The lines `Fault` have the times of these faults.
-    let is_dated_below = number == 0 && check.has(ORIGIN);
+    let is_dated_below = number == 0 && check.details.origin.is_some();
     let mut bands = Vec::new();
     for (mut text, start, end) in fault_bars(check, number) {
         // Larger times do not count from the start of a run, and are not shown.

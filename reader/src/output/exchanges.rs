@@ -1,27 +1,16 @@
 //! What a built-in client sent and received for the operations of a proof. The verdict never depends on it.
 
 use super::drawing::describe;
-use crate::verdicts::fact::FactKey;
+pub(super) use crate::verdicts::Exchange;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::{History, Nanos, Operation, Outcome};
-use serde::{Deserialize, Serialize};
 
 pub(super) const TITLE: &str = "What the client sent (>) and received (<)";
 /// How many characters of a line are shown.
 pub(super) const LINE_LIMIT: usize = 400;
-/// The fact of a check that holds its exchanges.
-const EXCHANGES: FactKey<Vec<Exchange>> = FactKey::new("exchanges");
 /// For how many operations the exchanges are stored.
 const MAX_OPERATIONS: usize = 12;
 const REPEAT_HINT: &str = "a request of this proof was sent again, and may have been executed twice; `-- detects_repeats=false` runs without repeats";
-
-/// The requests and answers of one operation.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Exchange {
-    /// The operation as the history has it, such as `c2 → n1: read → 3`.
-    pub(super) operation: String,
-    pub(super) lines: Vec<String>,
-}
 
 impl Exchange {
     pub(super) fn has_repeat(&self) -> bool {
@@ -42,7 +31,7 @@ pub fn attach(
         return;
     }
 
-    let deciding = document.checks.iter_mut().filter(|check| check.verdict == verdict);
+    let deciding = document.checks.iter_mut().filter(|check| check.verdict() == verdict);
     // Prefer a check with a counterexample: its key is `false`, which is the minimum.
     let Some(check) = deciding.min_by_key(|check| check.violations.is_empty()) else { return };
 
@@ -60,9 +49,7 @@ pub fn attach(
     if exchanges.iter().any(Exchange::has_repeat) {
         check.hints.insert(0, REPEAT_HINT.to_owned());
     }
-    if !exchanges.is_empty() {
-        check.set(EXCHANGES, exchanges);
-    }
+    check.details.exchanges = exchanges;
 }
 
 /// Returns the operations of the proof, starting with the wrong answer and the operation that it contradicts. Without
@@ -96,5 +83,5 @@ fn complaint(operation: &Operation) -> Option<&str> {
 
 /// Returns the stored exchanges, the most important first.
 pub(super) fn stored(checks: &[Check]) -> Vec<Exchange> {
-    checks.iter().find_map(|check| check.get(EXCHANGES)).unwrap_or_default()
+    checks.iter().flat_map(|check| check.details.exchanges.clone()).collect()
 }

@@ -1,7 +1,7 @@
 //! The lines with which every format lists the distinct failures of a run.
 
 use super::log_text::shape;
-use crate::verdicts::failures::{DistinctFailure, FailureKind};
+use crate::verdicts::failures::{FailureKind, Finding};
 use records::causes::MeasuredCause;
 use records::values::text::label;
 
@@ -11,7 +11,7 @@ pub(super) const LISTED: usize = 10;
 const HEADLINE_LIMIT: usize = 240;
 
 /// Names the failure whose proof is shown.
-pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
+pub(super) fn gravest(failures: &[Finding]) -> Option<String> {
     let first = failures.first()?;
     let id = match first.signature.kind {
         // The name under which the literature knows the anomaly.
@@ -26,7 +26,7 @@ pub(super) fn gravest(failures: &[DistinctFailure]) -> Option<String> {
 }
 
 /// Describes a failure without its proof.
-pub(super) fn one_line(failure: &DistinctFailure) -> String {
+pub(super) fn one_line(failure: &Finding) -> String {
     let words = Vec::from_iter(failure.headline.split(' ').map(without_folders));
     let mut line = label(&words.join(" "), HEADLINE_LIMIT);
     // An error may also be the repeated line, with another count and other numbers.
@@ -53,7 +53,7 @@ fn without_folders(word: &str) -> String {
 
 /// Returns a labelled line for each failure, followed by one for what `shrink` has measured of it.
 pub(super) fn labelled(
-    failures: &[DistinctFailure],
+    failures: &[Finding],
     causes: &[MeasuredCause],
 ) -> Vec<(&'static str, String)> {
     let mut lines = Vec::from_iter(gravest(failures).map(|text| ("Failure", text)));
@@ -74,15 +74,14 @@ mod tests {
 
     #[test]
     fn an_anomaly_is_named_beside_its_id() {
-        let mut anomaly = DistinctFailure::of_answer_kind(FailureKind::Anomaly);
+        let mut anomaly = Finding::of_answer_kind(FailureKind::Anomaly);
         anomaly.signature.detail = "G2-item".to_owned();
         assert_eq!(gravest(&[anomaly.clone()]), Some(format!("{} (G2-item)", anomaly.id())));
     }
 
     #[test]
     fn each_further_failure_has_a_line_and_its_measured_cause() {
-        let [wrong, mut stall] =
-            [Reason::WrongData, Reason::NotServed].map(DistinctFailure::of_reason);
+        let [wrong, mut stall] = [Reason::WrongData, Reason::NotServed].map(Finding::of_reason);
         stall.headline = "stuck (/src/db.py:3)".to_owned();
         stall.repeated_line = Some("9 times n1: no leader".to_owned());
         stall.logged_errors = vec!["once n2: KeyError: 7".to_owned()];

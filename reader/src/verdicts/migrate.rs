@@ -4,50 +4,89 @@
 //! Nothing here computes an id as they did: a failure whose id a run cannot get today keeps it as its `stored_id`.
 
 use super::evidence::facts::Injection;
-use super::explanation::{EXPLAINED, FAULT_BARS, FAULTS_LIMIT, Origin};
-use super::failures::{
-    DistinctFailure, FAILURES, FailureKind, Gravity, Signature, without_details,
-};
-use super::{Check, CheckName, Overlap, Reason, Verdict, VerdictDocument, fact, named_nodes};
+use super::explanation::{EXPLAINED, FAULTS_LIMIT, Origin};
+use super::failures::{FailureKind, Finding, Gravity, Signature, without_details};
+use super::{Check, CheckName, Doubt, Overlap, Reason, Verdict, VerdictDocument, named_nodes};
 use faults::{Link, PartitionShape};
 use records::values::text::without_more;
+use serde::Deserialize;
+use serde_json::Value;
 use workloads::Rule;
 
-/// Adds to a stored document what it may lack.
+/// Lists the failures of a stored document again, because its checks may have been converted.
 pub(crate) fn verdict(mut document: VerdictDocument) -> VerdictDocument {
-    for check in &mut document.checks {
-        if check.is(CheckName::Isolation) {
-            check.message = with_plain_names(&check.message);
-        }
-        if check.verdict != Verdict::Valid && check.code().is_none() {
-            check.set_reason(reason(check));
-            mark_time_warnings(check);
-        }
-        mark_sanitizer(check);
-        add_fault_bars(check);
-        add_failures(check);
-    }
-    document.list_failures();
+    document.failures = super::failures::failures_of(&document.checks);
     document
+}
+
+/// Gives a stored check the findings or the doubt that its `stored` verdict stands for, unless it has them.
+pub(super) fn check(check: &mut Check, stored: Verdict) {
+    if check.is(CheckName::Isolation) {
+        check.message = with_plain_names(&check.message);
+    }
+    // A check whose verdict was withdrawn kept its failures.
+    check.findings.retain(|finding| finding.verdict <= stored);
+    let is_bare = stored != Verdict::Valid && check.doubts.is_empty();
+    if is_bare && check.code().is_none() {
+        check.set_reason(reason(check));
+    }
+    if is_bare && stored != Verdict::Invalid {
+        check.doubts.push(Doubt::suspicious(&check.message, ""));
+    }
+
+    if stored == Verdict::Invalid && check.findings.is_empty() {
+        check.set_findings(implied_findings(check));
+    } else {
+        check.set_findings(check.findings.clone());
+    }
+    for finding in &mut check.findings {
+        finding.stored_id = finding.stored_id.take().or_else(|| stored_id(&finding.signature));
+    }
+    check.complete_findings();
+
+    let first_exit = check.details.unexplained.first();
+    check.details.sanitizer |=
+        first_exit.is_some_and(|text| text.starts_with("a sanitizer found a defect"));
+    add_fault_bars(check);
+}
+
+/// Splits a stored failure into its occurrences. Up to 0.9.0, a recurrence had only the fields of its window.
+pub fn occurrences(mut failure: Value) -> Vec<Value> {
+    let later = failure.as_object_mut().and_then(|fields| fields.remove("recurrences"));
+    let mut all = vec![failure.clone()];
+    for again in later.iter().flat_map(Value::as_array).flatten() {
+        if again.get("signature").is_some() {
+            all.push(again.clone());
+            continue;
+        }
+        for field in ["time", "seen_right", "violation", "faults_in_window"] {
+            failure[field] = again[field].clone();
+        }
+        all.push(failure.clone());
+    }
+    all
 }
 
 /// Returns the id of a stored signature, unless a run gets the same signature today for the same failure.
 ///
-/// Up to 0.8.0, a crash was hashed by other rules, and had no parts. 0.7.0 hashed the sentence of some checks.
+/// Up to 0.8.0, a crash had no parts, and 0.9.0 hashed more of them than its trace. 0.7.0 hashed the sentence of some checks.
 pub fn stored_id(signature: &Signature) -> Option<String> {
     let is_outdated = match signature.kind {
-        FailureKind::Crash => signature.crash().is_none(),
+        FailureKind::Crash => {
+            signature.crash().is_none_or(|parts| parts.detail() != signature.detail)
+        }
         FailureKind::Check(_) | FailureKind::Unknown(_) => signature.detail.contains(' '),
         _ => false,
     };
     is_outdated.then(|| signature.id())
 }
 
-/// Returns whether the failures of a converted document can be compared with those of today's runs. Before 0.7.0, a
-/// verdict told failures apart only roughly.
+/// Returns whether the failures of a converted document can be compared with those of today's runs. Before failures
+/// had windows, a verdict told them apart only roughly.
 pub(super) fn has_comparable_failures(document: &VerdictDocument) -> bool {
-    document.checks.iter().any(|check| check.has(FAILURES))
-        && document.failures.iter().all(|failure| failure.stored_id.is_none())
+    let is_told =
+        |failure: &Finding| failure.stored_id.is_none() && failure.faults_in_window.is_some();
+    !document.failures.is_empty() && document.failures.iter().all(is_told)
 }
 
 /// Infers the [`Reason`] of a check from its message and its first violation.
@@ -56,7 +95,7 @@ fn reason(check: &Check) -> Option<Reason> {
     let says = |phrase| check.message.contains(phrase);
     let first = check.violations.first();
     let has_cycle = first.is_some_and(|first| !first.cycle.is_empty());
-    let is_disordered = says("incompatible-order") && !check.has(fact::LOST_WRITES);
+    let is_disordered = says("incompatible-order") && check.details.lost_writes == 0;
     Some(match check.known_name()? {
         Linearizable if says("ended before its time") => Reason::Broken(Rule::LeaseEndedEarly),
         Linearizable if says("released twice") => Reason::Broken(Rule::ReleasedTwice),
@@ -75,66 +114,43 @@ fn reason(check: &Check) -> Option<Reason> {
     })
 }
 
-/// Marks the warnings that only say that the run was short, unless some are marked.
-fn mark_time_warnings(check: &mut Check) {
-    if check.other_warnings().count() < check.warnings.len() {
-        return;
-    }
-    for warning in std::mem::take(&mut check.warnings) {
-        match warning.contains("`--time`") {
-            true => check.warn_of_time(warning),
-            false => check.warnings.push(warning),
-        }
-    }
-}
-
-fn mark_sanitizer(check: &mut Check) {
-    let exits = check.get(fact::UNEXPLAINED).unwrap_or_default();
-    if exits.first().is_some_and(|text| text.starts_with("a sanitizer found a defect")) {
-        check.set(fact::SANITIZER, true);
-    }
-}
-
-/// Gives the failures of a check their stored ids. Before 0.7.0, some checks listed their failures only as sentences.
-fn add_failures(check: &mut Check) {
-    use CheckName::{Assertions, Crashes, Programs, States};
-    let mut failures = match (check.get(FAILURES), check.known_name()) {
-        (Some(failures), _) => failures,
-        (None, _) if check.verdict != Verdict::Invalid || check.code().is_some() => return,
-        (None, Some(Assertions | Crashes | Programs | States)) => failures_in_sentences(check),
-        (None, _) => return,
-    };
-    for failure in &mut failures {
-        failure.stored_id = failure.stored_id.take().or_else(|| stored_id(&failure.signature));
-    }
-    check.set_failures(failures);
-}
-
-fn failures_in_sentences(check: &Check) -> Vec<DistinctFailure> {
+/// Returns the findings of an invalid check that has recorded only codes or, before 0.7.0, sentences.
+fn implied_findings(check: &Check) -> Vec<Finding> {
+    use CheckName::{Assertions, Crashes, Programs, Recovery, States};
+    let later = check.figures.get("other_failures").and_then(|it| Vec::deserialize(it).ok());
     let of_sentence = |sentence: &str| {
         let (gravity, title) = match check.known_name() {
-            Some(CheckName::Crashes | CheckName::States) => {
-                (Gravity::Crash, without_details(sentence))
-            }
+            Some(Crashes | States) => (Gravity::Crash, without_details(sentence)),
             // Digits are a part of the name of an assertion or a program.
             _ => (Gravity::WrongAnswer, sentence.to_owned()),
         };
         let signature = Signature::new(FailureKind::from(check.name.clone()), &title);
-        let stored_id = Some(signature.id());
-        DistinctFailure { stored_id, ..DistinctFailure::new(signature, gravity, title) }
+        Finding { stored_id: Some(signature.id()), ..Finding::new(signature, gravity, title) }
+    };
+    let of_code = |code: &str| match Reason::from_code(code) {
+        Some(reason) => Finding::of_reason(reason),
+        None if check.is(Recovery) => Finding::of_reason(Reason::NotServed),
+        None => Finding::of_check(check, code, code),
     };
 
-    let first = check.get_str(fact::SYMPTOM).unwrap_or_else(|| without_more(&check.message));
-    let later = check.get(fact::OTHER_FAILURES).or(check.get(fact::UNEXPLAINED));
-    let mut failures = vec![of_sentence(first).proved_first_by(check)];
-    failures
-        .extend(later.iter().flatten().filter(|text| *text != first).map(|text| of_sentence(text)));
-    failures
+    let (first, later, convert): (_, Vec<String>, &dyn Fn(&str) -> Finding) =
+        match (check.code(), check.known_name()) {
+            (None, Some(Assertions | Crashes | Programs | States)) => {
+                let symptom = check.figures.get("symptom").and_then(Value::as_str);
+                let first = symptom.unwrap_or_else(|| without_more(&check.message));
+                (first, later.unwrap_or_else(|| check.details.unexplained.clone()), &of_sentence)
+            }
+            (None, name) if name != Some(Recovery) => return vec![Finding::of_whole_check(check)],
+            (code, _) => (code.unwrap_or_default(), later.unwrap_or_default(), &of_code),
+        };
+    let later = later.iter().filter(|text| *text != first).map(|text| convert(text));
+    [convert(first).proved_first_by(check)].into_iter().chain(later).collect()
 }
 
 /// Makes the faults to draw from the overlaps of each violation, unless the check has them.
 pub(crate) fn add_fault_bars(check: &mut Check) {
-    if check.has(FAULT_BARS) || check.violations.iter().all(|violation| violation.faults.is_empty())
+    if !check.details.fault_bars.is_empty()
+        || check.violations.iter().all(|violation| violation.faults.is_empty())
     {
         return;
     }
@@ -145,7 +161,7 @@ pub(crate) fn add_fault_bars(check: &mut Check) {
         let bar = |fault: &Overlap| (injection(fault).caption(), fault.start, fault.end);
         bars.push(Vec::from_iter(shown.take(FAULTS_LIMIT).map(bar)));
     }
-    check.set(FAULT_BARS, bars);
+    check.details.fault_bars = bars;
 }
 
 /// Reads the values in a detail: `n2`, `one-way-in n2`, `n1 ┃ n2 n3` or `n1 ┃ n3 bridged by n2`.
@@ -196,17 +212,17 @@ mod tests {
         verdict(VerdictDocument::of("run", vec![check]))
     }
 
-    fn crashes(failure: DistinctFailure) -> Check {
+    fn crashes(failure: Finding) -> Check {
         let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "n1 ended");
-        check.set_failures([failure]);
+        check.set_findings([failure]);
         check
     }
 
     #[test]
     fn no_run_passes_for_a_crash_whose_id_no_run_can_get() {
-        let current = DistinctFailure::of_output(&["Shutting down".to_owned()]);
+        let current = Finding::of_output(&["Shutting down".to_owned()]);
         let signature = Signature::new(FailureKind::Crash, "Shutting down ·");
-        let without_parts = DistinctFailure::new(signature, Gravity::Crash, "a node crashed");
+        let without_parts = Finding::new(signature, Gravity::Crash, "a node crashed");
         let only_message = Check::of(CheckName::Crashes, Verdict::Invalid, "n1 ended: no entry");
         let passed = [CheckName::Crashes, CheckName::Coverage];
         let passed = passed.map(|name| Check::of(name, Verdict::Valid, ""));

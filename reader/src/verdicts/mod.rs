@@ -2,7 +2,7 @@
 //!
 //! Every check is a function from the `evidence` of a run to a result, and `checks` lists them.
 //! `harness run` and `harness check` call the same functions on the same files, so a run can be judged again at any
-//! time. The worst verdict wins. No check reads a clock or the counters of seeded bugs.
+//! time. A run is valid if no check has a finding or a doubt. No check reads a clock or the counters of seeded bugs.
 //!
 //! | module | question |
 //! |---|---|
@@ -30,7 +30,6 @@ pub mod migrate;
 pub mod trials;
 
 pub use checks::coverage;
-pub use checks::coverage::classes::ClassTests;
 pub use checks::limits::can_fail_from_missing_file;
 pub use checks::planted::planted;
 pub use checks::raft::RaftRules;
@@ -43,12 +42,13 @@ pub(crate) use document::RaftRule;
 pub use document::{
     Blocked, Check, Coverage, Mark, OutcomeCounts, Seconds, Step, VerdictDocument, Violation,
 };
-pub use document::{CheckName, Reason};
+pub use document::{CheckName, Doubt, Reason, Subject, Turn};
+pub(crate) use document::{ClassCounts, Durability, Exchange, Exhibit, LevelResult, Remark};
 pub(crate) use document::{
     Dependency, Earlier, EventPositions, Explanation, FaultCoverage, HarnessFacts, OperationRow,
     OutcomeKind, Overlap, UnknownKey,
 };
-pub(crate) use document::{fact, named_nodes};
+pub(crate) use document::{named_nodes, short_hash};
 pub use evidence::facts::is_handover;
 pub use evidence::injection;
 pub use evidence::injection::detail;

@@ -23,6 +23,8 @@ pub enum Limit {
     Emulated,
     /// The emulated machine lacked a file that a program asked for.
     MissingFile,
+    /// The kernel killed a node for lack of memory.
+    OutOfMemory,
     #[serde(untagged)]
     Disk(Limitation),
 }

@@ -1,7 +1,6 @@
 //! What a run records of a crash, and what names it.
 
 use super::fatal_error::{FatalError, Source, find, is_rust_panic};
-use super::frames::{self, Origin};
 use super::logged_error::{self, error_message, has_survived, until_next_record};
 use super::possible_error;
 use crate::values::exit_status::ExitStatus;
@@ -15,18 +14,6 @@ pub const CRASH_LINES: usize = 20;
 const REPORT_END_LINES: usize = 150;
 /// How many unindented lines are recorded of a crash that was not understood. They show what the process usually logs.
 const LAST_LINES: usize = 100;
-/// How many lines a supervisor may log between the exception of its worker and its own.
-const SUPERVISOR_LINES: usize = 4;
-
-/// The words that fit every crash, in lower case.
-const GENERAL_WORDS: &str = "a abort aborted aborting above all an and application at been bug bye call called can \
-    cannot caught child cleaning closed closing code complete connections continue core crash crashed critical details died \
-    done down due dump dumped dumping during end ended err error errors event exception exit exited exiting failed \
-    failure fatal file finished for from giving go going goodbye goroutine halt halted halting has have in info \
-    internal is it js last log logs loop main more most node not now occurred of on panic pid please process program \
-    quit quitting recent report run running see server service severe shut shutdown shutting stack status stop stopped \
-    stopping store task terminate terminated terminating the this thread to trace traceback uncaught unexpected unhandled \
-    unrecoverable up warn warning was will with worker written wrong";
 
 /// What tells a fatal error from those at other places in the code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,41 +36,6 @@ pub struct Cause {
     pub is_only_logged: bool,
 }
 
-impl Cause {
-    /// Returns whether the message only says that something has ended, as `worker exited with code 1` does. The reason
-    /// then stands before the report.
-    pub fn is_vague(&self) -> bool {
-        // A lock of Rust is poisoned when the thread that held it has died.
-        if self.message.contains("PoisonError") {
-            return true;
-        }
-
-        let Some((_class, text)) = self.message.split_once(": ") else { return false };
-        let words = text.split(|c: char| !c.is_alphanumeric());
-        let words = Vec::from_iter(words.filter(|word| word.contains(char::is_alphabetic)));
-        !words.is_empty() && words.into_iter().all(is_general_word)
-    }
-}
-
-/// Returns an uncaught exception that was printed shortly before `error`.
-///
-/// For example, a worker dies of an exception, and its supervisor then raises `error`.
-pub fn exception_before<T: AsRef<str>>(lines: &[T], error: &FatalError) -> Option<Cause> {
-    let start = error.report.start;
-    let FatalError { source, cause, .. } = find(&lines[..start])?;
-    let between = &lines[cause.after_trace.unwrap_or(start).min(start)..start];
-
-    // Python also prints the exception that a failed handler had caught.
-    let was_caught = between.iter().any(|line| line.as_ref().starts_with("During handling of"));
-    let is_uncaught = source == Source::Exception && !cause.functions.is_empty() && !was_caught;
-    (is_uncaught && between.len() <= SUPERVISOR_LINES).then_some(cause)
-}
-
-/// Returns whether a word fits every crash.
-pub fn is_general_word(word: &str) -> bool {
-    GENERAL_WORDS.split_whitespace().any(|general| general.eq_ignore_ascii_case(word))
-}
-
 /// Returns whether a line is a record of an error, or `None` if it has no level.
 pub fn is_error_record(line: &str) -> Option<bool> {
     if error_message(line).is_some() {
@@ -91,21 +43,6 @@ pub fn is_error_record(line: &str) -> Option<bool> {
     } else {
         logged_error::is_notice(line).then_some(false)
     }
-}
-
-/// Returns whether a line is a record whose level says that the program ends.
-pub fn is_fatal_record(line: &str) -> bool {
-    logged_error::is_fatal(line)
-}
-
-/// Returns whether these lines have a frame that names a function of the program's own code.
-pub fn names_function(lines: &[&str]) -> bool {
-    !frames::own(&frames::read(lines, 0)).is_empty()
-}
-
-/// Returns whether a line is a frame of a runtime or a dependency.
-pub fn is_foreign_frame(line: &str) -> bool {
-    line.starts_with([' ', '\t']) && frames::origin(line) != Origin::Own
 }
 
 /// Like [`find`], for a process of which the `signal` is known. Only an exit and an abort are the program's own decision,
@@ -127,7 +64,7 @@ pub fn record<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let mut parts = Vec::from_iter(error.iter().map(|error| error.report.clone()));
     // The reason may stand before the report.
     if let Some(error) = &error
-        && (error.cause.is_vague() || exception_before(lines, error).is_some())
+        && error.source != Source::Sanitizer
     {
         parts.push(error.report.start.saturating_sub(LAST_LINES)..error.report.start);
     }

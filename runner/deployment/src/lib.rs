@@ -46,6 +46,7 @@ mod leak;
 mod logs;
 mod node_process;
 mod process_log;
+mod reads;
 mod reports;
 mod settings;
 mod starting;

@@ -58,7 +58,8 @@ fn note(direction: char, text: impl FnOnce() -> String) {
 #[derive(Clone)]
 pub struct Exchange {
     log: ExchangeLog,
-    invoked: Nanos,
+    /// When the operation was invoked.
+    pub invoked: Nanos,
 }
 
 impl Exchange {

@@ -86,7 +86,8 @@ impl RunNotes {
 
     pub(in crate::engine) fn end_repeats(&self) {
         if let Some(schedule) = self.repeats.lock().take() {
-            self.journal.record(records::Observed::Repeats { counts: schedule.counts() });
+            let (counts, late) = (schedule.counts(), schedule.late_sendings());
+            self.journal.record(records::Observed::Repeats { counts, late });
         }
     }
 

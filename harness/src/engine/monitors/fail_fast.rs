@@ -84,7 +84,7 @@ pub(in crate::engine) async fn watch_nodes(
 /// Returns once the revisions of two recent answers contradict each other.
 pub(in crate::engine) async fn watch_revisions(log: Option<Arc<RevisionLog>>) {
     let Some(log) = log else { return std::future::pending().await };
-    while verdicts::revisions(&log.take_recent()).verdict != Verdict::Invalid {
+    while verdicts::revisions(&log.take_recent()).verdict() != Verdict::Invalid {
         tokio::time::sleep(PAUSE).await;
     }
 }

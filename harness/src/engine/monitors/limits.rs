@@ -1,10 +1,11 @@
 //! Writes down each limit of the harness as soon as the run touches it, so that a killed run keeps it.
 
 use parking_lot::Mutex;
-use records::RunFolder;
 use records::disks::{self, DiskNote};
-use records::limits::LimitNote;
+use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
+use records::values::exit_status::ExitStatus;
+use records::{ExitCause, RunFolder};
 use runner::deployment::Deployment;
 use std::io;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ pub(in crate::engine) struct LimitWatch {
 struct LimitLog {
     folder: RunFolder,
     polls: u64,
+    /// How many processes the kernel had killed for lack of memory when the run began.
+    earlier_kills: Option<u64>,
     written: Vec<LimitNote>,
     /// The notes of the disks, from which `disks.json` is written.
     disks: Vec<DiskNote>,
@@ -37,7 +40,13 @@ impl LimitWatch {
         if has_disks(&deployment) {
             disks::write(&folder, Vec::new())?;
         }
-        let log = LimitLog { folder, polls: 0, written: Vec::new(), disks: Vec::new() };
+        let log = LimitLog {
+            folder,
+            polls: 0,
+            earlier_kills: memory_kills(),
+            written: Vec::new(),
+            disks: Vec::new(),
+        };
         let log = Arc::new(Mutex::new(log));
         let shared = Arc::clone(&log);
         let task = tokio::spawn(async move {
@@ -79,6 +88,27 @@ impl LimitLog {
         {
             self.add(note)?;
         }
+        for exit in deployment.exits() {
+            // A shell reports the signal of its child by a code.
+            let is_killed =
+                [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)]
+                    .contains(&exit.status);
+            if is_killed
+                && exit.cause == ExitCause::Unexplained
+                && memory_kills() > self.earlier_kills
+            {
+                let detail = format!(
+                    "the kernel has killed a process for lack of memory, probably {}",
+                    exit.node
+                );
+                self.add(LimitNote {
+                    time: exit.at,
+                    node: Some(exit.node),
+                    limit: Limit::OutOfMemory,
+                    detail,
+                })?;
+            }
+        }
         if !has_disks(deployment) {
             return Ok(());
         }
@@ -110,6 +140,12 @@ impl LimitLog {
 
 async fn poll(deployment: &Deployment, log: Arc<Mutex<LimitLog>>) -> io::Result<()> {
     deployment.spawn_blocking(move |deployment| log.lock().poll(deployment)).await?
+}
+
+/// Returns how many processes the kernel has killed for lack of memory since it started.
+fn memory_kills() -> Option<u64> {
+    let counters = std::fs::read_to_string("/proc/vmstat").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 fn has_disks(deployment: &Deployment) -> bool {

@@ -1,13 +1,13 @@
 //! Decides when the work ends. Without `--time`, a run that has tested too little goes on.
 //!
-//! After the planned time, the checks say what the files of the run still lack. Each lack gets a few turns: a further
-//! round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
-//! When a pass lacks nothing more, the untested classes of `--faults all` take turns.
+//! After the planned time, the checks say which doubts the files of the run still leave. Each doubt gets a few turns: a
+//! further round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
 
 use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
 use crate::engine::nemesis::{Activity, SLOW_POLL};
-use reader::verdicts::judging::shortfall::{self, Remedy, Shortfall};
+use reader::verdicts::judging::shortfall;
+use reader::verdicts::{Doubt, Turn};
 use records::event::Event;
 use records::values::duration::text;
 use runner::plans::Plan;
@@ -15,12 +15,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-/// How often one remedy is tried. The time for the clients doubles with each turn.
+/// How often one turn is taken. The time for the clients doubles each time.
 const TURNS: u32 = 8;
-/// How often a class is tried that a pass does not need.
-const OPTIONAL_TURNS: u32 = 3;
-/// The time before the bound that such classes leave for the recovery, and for what a pass needs.
-const RESERVE: Duration = Duration::from_secs(10);
 /// How long the last round may take to end before the files are read anyway.
 const ROUND_WAIT: Duration = Duration::from_secs(1);
 /// The limit of [`schedule_wait`].
@@ -58,82 +54,58 @@ pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     let _ = timeout(Plan::LONGEST_EXTENSION, extend_work(run)).await;
 }
 
-/// Tries one remedy after another, until the run lacks nothing that a further turn may bring.
+/// Takes one turn after another, until the run has no doubt that a further one may clear.
 async fn extend_work(run: &RunContext<'_>) {
     let hooks = &run.nemesis_hooks;
     let start = Instant::now();
-    let mut turns = BTreeMap::<Remedy, u32>::new();
+    let mut taken = BTreeMap::<Turn, u32>::new();
     let mut is_announced = false;
     let mut activity = hooks.activity.subscribe();
 
-    // Whether the latest remedy is a round without which the run is valid too.
-    let mut is_optional = false;
+    let mut has_asked_for_round = false;
     while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
         let rests =
             activity.wait_for(|activity| matches!(activity, Activity::Idle | Activity::Ended));
         let is_nemesis_resting = timeout(ROUND_WAIT, rests).await.is_ok();
         let has_nemesis_ended = *activity.borrow() == Activity::Ended;
-        if is_optional && !is_nemesis_resting {
+        if has_asked_for_round && !is_nemesis_resting {
             continue;
         }
 
-        let lacks = shortfalls(run, is_nemesis_resting).await;
-        let time_left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
-        let next = next_shortfall(lacks, &turns, time_left, is_nemesis_resting, has_nemesis_ended);
-        let Some(Shortfall { remedy, text: why }) = next else { return };
-        is_optional = matches!(remedy, Remedy::OptionalRound(_));
+        let doubts = shortfalls(run, is_nemesis_resting).await;
+        let turns = doubts.into_iter().filter_map(|doubt| match doubt.turn? {
+            Turn::Round(None) if run.plan.rounds.is_empty() => Some((Turn::Operations, doubt.text)),
+            turn => Some((turn, doubt.text)),
+        });
+        let times = |turn: &Turn| taken.get(turn).copied().unwrap_or(0);
+        let helpful = turns.filter(|(turn, _)| match turn {
+            // Patience means waiting for the planned faults, which helps only while the nemesis still plays them.
+            Turn::Patience => !is_nemesis_resting,
+            Turn::Round(_) if has_nemesis_ended => false,
+            turn => !is_nemesis_resting || times(turn) < TURNS,
+        });
+        let Some((turn, why)) = helpful.min_by_key(|(turn, _)| times(turn)) else { return };
 
         if !is_announced {
             is_announced = true;
-            announce_extension(run, &why, is_optional);
+            announce_extension(run, &why);
         }
         if !is_nemesis_resting {
             continue;
         }
 
-        let earlier_turns = turns.get(&remedy).copied().unwrap_or(0);
-        turns.insert(remedy.clone(), earlier_turns + 1);
-        let request = match remedy {
-            Remedy::Round(Some(class)) => Activity::Asked(class, time_left),
-            Remedy::Round(None) => {
-                Activity::Asked(class_in_turn(run.plan, earlier_turns), time_left)
-            }
-            // An optional round leaves time for the recovery, and for what a pass needs.
-            Remedy::OptionalRound(class) => Activity::Asked(class, time_left - RESERVE),
-            Remedy::Patience | Remedy::Operations => {
-                // The wait doubles with each turn.
-                sleep(SLOW_POLL * (1 << earlier_turns)).await;
-                continue;
-            }
-        };
-        hooks.activity.send_replace(request);
-    }
-}
-
-/// Chooses the lack to remedy next, or `None` if no remedy can help any more. `turns` says how
-/// often each remedy was tried.
-fn next_shortfall(
-    lacks: Vec<Shortfall>,
-    turns: &BTreeMap<Remedy, u32>,
-    time_left: Duration,
-    is_nemesis_resting: bool,
-    has_nemesis_ended: bool,
-) -> Option<Shortfall> {
-    let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
-    let curable = lacks.into_iter().filter(|lack| match &lack.remedy {
-        // Patience means waiting for the planned faults, which helps only while the nemesis still plays them.
-        Remedy::Patience => !is_nemesis_resting,
-        Remedy::Round(_) if has_nemesis_ended => false,
-        Remedy::OptionalRound(_) => {
-            !has_nemesis_ended && time_left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
+        let earlier_turns = times(&turn);
+        taken.insert(turn.clone(), earlier_turns + 1);
+        has_asked_for_round = matches!(turn, Turn::Round(_));
+        if let Turn::Round(class) = turn {
+            let class = class.unwrap_or_else(|| class_in_turn(run.plan, earlier_turns));
+            let time_left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
+            hooks.activity.send_replace(Activity::Asked(class, time_left));
+        } else {
+            // The wait doubles with each turn.
+            sleep(SLOW_POLL * (1 << earlier_turns)).await;
         }
-        remedy => !is_nemesis_resting || turns_of(remedy) < TURNS,
-    });
-    // What a pass needs comes first, and then the optional class with the fewest turns.
-    curable.min_by_key(|lack| match lack.remedy {
-        Remedy::OptionalRound(_) => 1 + turns_of(&lack.remedy),
-        _ => 0,
-    })
+    }
 }
 
 /// Returns the class of faults for a round in which any will do: those of the plan take turns.
@@ -143,17 +115,13 @@ fn class_in_turn(plan: &Plan, turn: u32) -> String {
 }
 
 /// Warns that the run goes on, because of the shortfall `why` or because a fault is still in effect.
-fn announce_extension(run: &RunContext<'_>, why: &str, is_optional: bool) {
-    let why = if is_optional || run.nemesis_hooks.active().is_empty() {
-        why
-    } else {
-        "a fault has not ended"
-    };
+fn announce_extension(run: &RunContext<'_>, why: &str) {
+    let why = if run.nemesis_hooks.active().is_empty() { why } else { "a fault has not ended" };
     let most = text(Plan::LONGEST_EXTENSION);
     run.emit(Event::Warning(format!("{why} so far, so the run goes on for at most {most}")));
 }
 
-async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Shortfall> {
+async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Doubt> {
     let folder = run.folder.clone();
     let own = run.plan.own_workload;
     let waiting_since = run.nemesis_hooks.waiting_since();

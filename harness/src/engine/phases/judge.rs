@@ -92,7 +92,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     let started = Instant::now();
     let (recorded, mut verdict) = run_check(run, &history_size(operations, keys)).await?;
     for check in &verdict.checks {
-        tracing::debug!(check = check.name, verdict = %check.verdict, "{}", check.message);
+        tracing::debug!(check = check.name, verdict = %check.verdict(), "{}", check.message);
     }
 
     let recorder = &run.worker_context.recorder;

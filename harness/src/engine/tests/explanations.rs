@@ -6,7 +6,7 @@
 use super::simulation::{Bug, Condition, SimulatedRun, Simulation};
 use history::NodeId;
 use reader::output::report::{self, Inputs};
-use reader::verdicts::failures::{DistinctFailure, FailureKind};
+use reader::verdicts::failures::{FailureKind, Finding};
 use records::values::exit::Exit;
 use regex::Regex;
 use serde_json::json;
@@ -125,7 +125,7 @@ fn verify_report(run: &SimulatedRun) {
 }
 
 /// Returns a line with the id and the window of a failure.
-fn row(seed: usize, bug: Bug, failure: &DistinctFailure) -> String {
+fn row(seed: usize, bug: Bug, failure: &Finding) -> String {
     let fields = json!(failure);
     let window = ["seen_right", "time", "suspects", "faults_in_window"];
     let window = window.map(|name| format!("{name}={}", fields[name])).join(" ");

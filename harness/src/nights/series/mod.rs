@@ -9,13 +9,13 @@ use super::html;
 use super::journal::{FORMAT, NightHeader, NightJournal};
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
-use super::rows::{FailureRow, rows};
+use super::rows::rows;
 use super::summary::NightSummary;
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use reader::output::terminal::style::{Style, escaped};
 use reader::output::terminal::{self, status::count};
-use reader::verdicts::failures::{FailureKind, Gravity};
+use reader::verdicts::failures::Gravity;
 use reader::verdicts::{Verdict, VerdictDocument};
 use records::values::seed::Seed;
 use records::values::text::{printable, shell_path};
@@ -88,10 +88,7 @@ impl SeriesJournal {
         let command = planned.command.clone().with("seed", seed);
         let id = RunId { repetition: number, combination: 0 };
         let record = RunRecord::new(id, &command, document, &self.0.folder);
-        // Unlike in a night, an unknown run stays unknown if other runs have tested the classes that it lacks.
-        let classes =
-            if record.verdict == Verdict::Unknown { None } else { record.classes.clone() };
-        self.0.runs.push(RunRecord { faults, classes, ..record });
+        self.0.runs.push(RunRecord { faults, ..record });
     }
 
     /// Notes that a signal has ended the series. `asked` is the value of `--count`.
@@ -103,7 +100,7 @@ impl SeriesJournal {
 
     pub(crate) fn counts(&self) -> SeriesCounts {
         let journal = &self.0;
-        let failures = rows(journal, &[]).into_iter().filter(is_failure).map(|row| FailureCounts {
+        let failures = rows(journal, &[]).into_iter().map(|row| FailureCounts {
             gravity: row.group.failure.gravity,
             runs: row.runs.len(),
             undecided_runs: row.undecided_runs,
@@ -138,7 +135,7 @@ impl SeriesJournal {
         }
 
         let page = page.to_string_lossy();
-        if summary.failures.iter().any(is_failure) {
+        if !summary.failures.is_empty() {
             let command = format!("harness retest {}", shell_path(&page));
             lines.push(style.command("Retest", &escaped(&command)));
         }
@@ -147,15 +144,10 @@ impl SeriesJournal {
     }
 }
 
-/// Returns whether a row is a failure, and not the reason of an undecided run. The line of that run has the reason.
-fn is_failure(row: &FailureRow<'_>) -> bool {
-    row.group.failure.signature.kind != FailureKind::Undecided
-}
-
 /// Returns the failures and the verdict. Of several failures, only the page has the proofs and all commands.
 pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
     let style = style.unbroken_in_pipes();
-    let failures = Vec::from_iter(summary.failures.iter().filter(|row| is_failure(row)));
+    let failures = &summary.failures;
     let is_brief = failures.len() > 1;
 
     let mut lines = vec![style.plain("────────────")];
@@ -165,7 +157,7 @@ pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
         lines.push(style.labelled(&style.ruling(row.verdict, &format!("{rate:>12}")), &title));
         for (label, text) in details(row) {
             let is_shown = match label {
-                "Runs" | "Also" => false,
+                "Runs" => false,
                 // The title of a crash has its error.
                 "Example" => !is_brief || row.group.failure.gravity != Gravity::Crash,
                 // These are the lines of the proof.

@@ -7,14 +7,14 @@ use records::RunFolder;
 const GAP: &str = "a.Gap: no entry 7 after \"alpha\"\n\tat db.Log.cut(Log.java:4)\nShutting down";
 const NO_VOTE: &str = "a.NoVote: term 3\n\tat db.Raft.vote(Raft.java:9)\nShutting down";
 
-fn run_with(check: &str, failures: impl IntoIterator<Item = DistinctFailure>) -> RunRecord {
+fn run_with(check: &str, failures: impl IntoIterator<Item = Finding>) -> RunRecord {
     let mut check = Check::new(check, Verdict::Invalid, "");
-    check.set_failures(failures);
+    check.set_findings(failures);
     recorded(vec![check])
 }
 
-fn crash(output: &str) -> DistinctFailure {
-    DistinctFailure::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
+fn crash(output: &str) -> Finding {
+    Finding::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
 }
 
 fn crashed(output: &str) -> RunRecord {
@@ -23,10 +23,10 @@ fn crashed(output: &str) -> RunRecord {
 
 /// Returns a run with a lost write, whose window has a fault of this class. A kill came earlier.
 fn lost(class: &str) -> RunRecord {
-    let failure = DistinctFailure {
+    let failure = Finding {
         faults_before: ["kill".to_owned(), class.to_owned()].into(),
         faults_in_window: Some([class.to_owned()].into()),
-        ..DistinctFailure::of_answer_kind(FailureKind::LOST_WRITE)
+        ..Finding::of_answer_kind(FailureKind::LOST_WRITE)
     };
     run_with("linearizable", [failure])
 }
@@ -177,7 +177,7 @@ fn the_pattern_of_another_failure_is_sought_in_the_logs_of_its_run() {
 fn the_proposed_conditions_accept_their_failure() {
     for output in [GAP, "can't read \"C:\\db\" (a[+]) ``` '''"] {
         let failure =
-            DistinctFailure { faults_in_window: Some(["kill".to_owned()].into()), ..crash(output) };
+            Finding { faults_in_window: Some(["kill".to_owned()].into()), ..crash(output) };
         let run = run_with("crashes", [failure]);
         let text = markdown(&with_entries("", vec![run.clone()]), &[]);
         let proposed = text.split_once("```toml\n").unwrap().1.split_once("\n```").unwrap().0;
@@ -282,7 +282,7 @@ fn shards_of_different_builds_may_have_different_source_lines() {
 #[test]
 fn a_known_crash_does_not_hide_that_no_node_takes_over() {
     let with_recovery = |fact: &str| {
-        let recovery = Check::new("recovery", Verdict::Valid, "").fact(fact, true);
+        let recovery = Check::new("recovery", Verdict::Valid, "").figure(fact, true);
         let reach = Reach::of(&VerdictDocument::of("", vec![recovery]));
         RunRecord { reach, nodes: Some(3), ..panicked_in(&[12]) }
     };

@@ -15,11 +15,11 @@ fn id(kind: &str) -> String {
 /// Returns a run with wrong answers of these kinds, after a fault of this class.
 fn run(kinds: &[&str], class: &str) -> RunRecord {
     let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
-    let mut check = Check::new("linearizable", verdict, "").fact("reason", "contradicted-change");
-    check.set_failures(kinds.iter().map(|&kind| DistinctFailure {
+    let mut check = Check::new("linearizable", verdict, "").figure("reason", "contradicted-change");
+    check.set_findings(kinds.iter().map(|&kind| Finding {
         title: kind.to_owned(),
         faults_before: [class.to_owned()].into(),
-        ..DistinctFailure::of_answer_kind(kind.to_owned().into())
+        ..Finding::of_answer_kind(kind.to_owned().into())
     }));
     let others = ["coverage", "power"].map(|name| Check::new(name, Verdict::Valid, ""));
     let mut document = VerdictDocument::of("run", [&[check][..], &others].concat());
@@ -310,8 +310,8 @@ fn a_class_that_another_run_tested_is_tested() {
 fn a_night_warns_if_none_of_its_runs_saw_a_failover() {
     let run = |is_seen: bool| {
         let recovery = Check::new("recovery", Verdict::Valid, "")
-            .fact("failover_seen", is_seen)
-            .fact("untested_kinds", json!(if is_seen { vec![] } else { vec!["no-failover"] }));
+            .figure("failover_seen", is_seen)
+            .figure("untested_kinds", json!(if is_seen { vec![] } else { vec!["no-failover"] }));
         RunRecord { effective_classes: ["kill".to_owned()].into(), ..recorded(vec![recovery]) }
     };
     for (runs, warns, why) in [

@@ -14,7 +14,7 @@ use super::{formats, html, plan_file::parse};
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use crate::nights::merge::merge;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use reader::verdicts::{Check, Verdict, VerdictDocument};
 use records::values::seed::Seed;
 use serde_json::json;
@@ -59,14 +59,14 @@ fn checked(mut checks: Vec<Check>) -> RunRecord {
     recorded(checks)
 }
 
-fn assertion(name: &str) -> DistinctFailure {
-    DistinctFailure::new(Signature::new(FailureKind::Assertion, name), Gravity::WrongAnswer, name)
+fn assertion(name: &str) -> Finding {
+    Finding::new(Signature::new(FailureKind::Assertion, name), Gravity::WrongAnswer, name)
 }
 
 /// Returns a check in which the assertions with these names are broken.
 fn broken(names: &[&str]) -> Check {
     let mut check = Check::new("assertions", Verdict::Invalid, names[0]);
-    check.set_failures(names.iter().map(|name| assertion(name)));
+    check.set_findings(names.iter().map(|name| assertion(name)));
     check
 }
 

@@ -3,17 +3,17 @@
 use super::*;
 use crate::nights::series::{SeriesJournal, screen};
 use reader::output::terminal::style::Style;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use serde_json::json;
 
 /// Returns a run in the folder `name` with wrong answers of these kinds, after a kill.
 fn document(name: &str, kinds: &[&str]) -> VerdictDocument {
     let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
     let mut check = Check::new("linearizable", verdict, "");
-    check.set_failures(kinds.iter().map(|&kind| DistinctFailure {
+    check.set_findings(kinds.iter().map(|&kind| Finding {
         headline: format!("{kind} in {name}"),
         faults_before: ["kill".to_owned()].into(),
-        ..DistinctFailure::of_answer_kind(kind.to_owned().into())
+        ..Finding::of_answer_kind(kind.to_owned().into())
     }));
     VerdictDocument::of(name, vec![check, Check::new("coverage", Verdict::Valid, "")])
 }

@@ -52,7 +52,7 @@ fn loaded(run: &Value) -> NightJournal {
 fn crashed(output: &str) -> RunRecord {
     let log = Vec::from_iter(output.lines().map(str::to_owned));
     let mut check = Check::new("crashes", Verdict::Invalid, "");
-    check.set_failures([DistinctFailure::of_output(&log)]);
+    check.set_findings([Finding::of_output(&log)]);
     checked(vec![check])
 }
 

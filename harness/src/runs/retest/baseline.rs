@@ -2,7 +2,7 @@
 
 use super::counts::RunCounts;
 use crate::batch::{FailureRate, KeptTrials, Played, RunCommand};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use reader::verdicts::trials::SoughtFailure;
 use records::{RunFolder, causes, list_runs};
@@ -38,11 +38,7 @@ pub(super) struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     /// `all` are the failures of the `run`.
-    pub(super) fn read(
-        run: &'a RunFolder,
-        all: &[DistinctFailure],
-        failure: &DistinctFailure,
-    ) -> Self {
+    pub(super) fn read(run: &'a RunFolder, all: &[Finding], failure: &Finding) -> Self {
         let mut sought = SoughtFailure::new(failure.clone(), all.to_vec());
         let of_nights = crate::nights::trials(run, &sought).unwrap_or_default();
         let trials = KeptTrials::read(run, failure, of_nights);
@@ -120,9 +116,8 @@ impl<'a> Evidence<'a> {
         let mut sought = self.sought.clone();
         let found = example.as_ref().map(judging::read_failures).unwrap_or_default();
         if let Some(seen) = sought.failure.among(&found).cloned() {
-            let DistinctFailure { check, time, violation, faults_before, .. } = seen;
-            sought.failure =
-                DistinctFailure { check, time, violation, faults_before, ..sought.failure };
+            let Finding { check, time, violation, faults_before, .. } = seen;
+            sought.failure = Finding { check, time, violation, faults_before, ..sought.failure };
             sought.example = example;
         }
         let before = self.trials.rate(&setup) + FailureRate::read(folder, &sought.failure);
@@ -148,7 +143,7 @@ pub(super) fn time_to_outlast(sought: &SoughtFailure) -> Option<Duration> {
 }
 
 /// Returns how long clients must work, in whole seconds, for a `failure` to show that has its first sign at `time`.
-pub(super) fn with_margin(time: Duration, failure: &DistinctFailure) -> Duration {
+pub(super) fn with_margin(time: Duration, failure: &Finding) -> Duration {
     let margin = if failure.is_of_crash_state() { CRASH_STATE_MARGIN } else { MARGIN };
     Duration::from_secs((time + margin).as_secs())
 }
@@ -186,7 +181,7 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let run = RunFolder::at(top.path());
         let [tried, other] = ["tried", "other"].map(|error| {
-            DistinctFailure::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
+            Finding::new(Signature::new(FailureKind::Crash, error), Gravity::Crash, "")
         });
         let log = TrialLog::of_version("old");
         for setup in [Played::default(), Played::of_schedule(&RunCommand::default(), "kill")] {

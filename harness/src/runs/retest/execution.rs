@@ -12,7 +12,7 @@ use crate::batch::{FailureRate, choose_failure};
 use crate::nights::series::PastSeries;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, announce, status::count};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::duration;
@@ -24,8 +24,8 @@ use std::path::Path;
 pub(crate) fn retest_run(
     folder: &RunFolder,
     path: &Path,
-    all: &[DistinctFailure],
-    wanted: &DistinctFailure,
+    all: &[Finding],
+    wanted: &Finding,
     args: &RetestArgs,
 ) -> Result<Exit, Failure> {
     let mut player = Player::new(PlaySettings::of(args))?;
@@ -59,7 +59,7 @@ pub(crate) fn retest_series(series: PastSeries, args: &RetestArgs) -> Result<Exi
     let PastSeries { runs, gaps } = series;
     let distinct = distinct_failures(&runs);
     let mut all = Vec::from_iter(distinct.iter().map(|(_, failure)| (*failure).clone()));
-    all.sort_by_key(DistinctFailure::id);
+    all.sort_by_key(Finding::id);
     all.dedup_by_key(|failure| failure.id());
     let chosen = choose_failure(&all, args.failure.as_deref())
         .map_err(|failure| failure.within(&format!("cannot retest {}", args.run.display())))?;
@@ -108,7 +108,7 @@ pub(crate) fn retest_series(series: PastSeries, args: &RetestArgs) -> Result<Exi
 /// Replays the run in `folder` until it is known how often `wanted` recurs, and returns the rate of all its replays.
 pub(crate) fn measure_rate(
     folder: &RunFolder,
-    wanted: &DistinctFailure,
+    wanted: &Finding,
     settings: PlaySettings,
 ) -> Result<FailureRate, Failure> {
     let mut player = Player::new(settings)?;

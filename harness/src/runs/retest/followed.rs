@@ -17,7 +17,7 @@ use super::result::Doubt;
 use super::{Replay, RetestResult, RetestSettings, states};
 use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
 use crate::nights::series::PastRun;
-use reader::verdicts::failures::{DistinctFailure, Reach};
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
@@ -62,12 +62,12 @@ struct RelevantRun {
 }
 
 /// Returns whether a series lists `failure` as the `known` one. Its runs have one build, so two ids are two failures.
-pub(super) fn is_listed_as(failure: &DistinctFailure, known: &DistinctFailure) -> bool {
+pub(super) fn is_listed_as(failure: &Finding, known: &Finding) -> bool {
     failure.signature == known.signature || failure.neighbours().contains(&known.signature.kind)
 }
 
 /// Returns whether `failure` may be the `known` one of another build, or has it as its neighbour.
-pub(super) fn counts_under(failure: &DistinctFailure, known: &DistinctFailure) -> bool {
+pub(super) fn counts_under(failure: &Finding, known: &Finding) -> bool {
     failure.among(slice::from_ref(known)).is_some()
 }
 
@@ -90,7 +90,7 @@ impl FollowedFailure {
     pub(super) fn new(
         runs: &[PastRun],
         system: &str,
-        failure: &DistinctFailure,
+        failure: &Finding,
         settings: &RetestSettings,
     ) -> Self {
         let of_system = || runs.iter().enumerate().filter(|(_, run)| run.system == system);
@@ -98,7 +98,7 @@ impl FollowedFailure {
         let first = of_system().find(|(_, run)| run.reach.failures().contains(failure));
         let beside = first.map(|(_, run)| run.reach.failures().to_vec()).unwrap_or_default();
         let mut sought = SoughtFailure::new(failure.clone(), beside);
-        sought.known_ids = all_failures().map(DistinctFailure::id).collect();
+        sought.known_ids = all_failures().map(Finding::id).collect();
 
         let mut before = FailureRate::default();
         let mut relevant_runs = Vec::new();

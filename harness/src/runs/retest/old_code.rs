@@ -12,7 +12,7 @@ use crate::batch::{CopyTrials, TrialLog, failed_code};
 use crate::exact::CodeCopy;
 use crate::nights::series::PastRun;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use runner::plans::Plan;
@@ -24,8 +24,8 @@ use std::time::Duration;
 pub(super) fn measure_run(
     player: &Player,
     folder: &RunFolder,
-    all: &[DistinctFailure],
-    wanted: &DistinctFailure,
+    all: &[Finding],
+    wanted: &Finding,
     settings: &RetestSettings,
 ) -> Result<(), Failure> {
     if !RunRetest::new(folder, all, wanted, settings).counts().wants_measurement(0) {
@@ -46,7 +46,7 @@ pub(super) fn measure_run(
 pub(super) fn measure_series(
     player: &Player,
     runs: &[PastRun],
-    wanted: Option<&DistinctFailure>,
+    wanted: Option<&Finding>,
     settings: &RetestSettings,
 ) -> Result<Duration, Failure> {
     let unmeasured = SeriesRetest::new(runs.to_vec(), wanted, settings).unmeasured();

@@ -3,7 +3,7 @@
 use crate::batch::Played;
 use faults::class_name;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use records::limits::{self, Limit, LimitNote};
 use records::{LineFile, RunFolder};
@@ -43,7 +43,7 @@ impl Original {
     /// Says what the replay in `run` has done less than this run had when the `failure` showed.
     pub(super) fn shortfall(
         &self,
-        failure: &DistinctFailure,
+        failure: &Finding,
         run: &RunFolder,
         document: &VerdictDocument,
     ) -> Option<&'static str> {

@@ -7,7 +7,7 @@ use super::result::{Doubt, RetestResult};
 use super::{Replay, RetestSettings, states};
 use crate::batch::TrialLog;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{DistinctFailure, Reach};
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::duration;
@@ -29,7 +29,7 @@ impl Replays {
     /// `all` are the failures of the `failed` run.
     pub(super) fn new(
         failed: &RunFolder,
-        all: &[DistinctFailure],
+        all: &[Finding],
         baseline: Baseline,
         count: Option<usize>,
         settings: &RetestSettings,
@@ -148,7 +148,7 @@ impl Replays {
         outcomes[0]
     }
 
-    fn add_new_failures(&mut self, found: &[DistinctFailure], run: &RunFolder) {
+    fn add_new_failures(&mut self, found: &[Finding], run: &RunFolder) {
         for failure in found {
             let seen = std::slice::from_ref(failure);
             if self.answers.iter().all(|answer| answer.sought.failure.among(seen).is_none()) {

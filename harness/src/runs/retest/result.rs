@@ -1,7 +1,7 @@
 //! What a retest says about one failure.
 
 use super::counts::RunCounts;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::trials::SoughtFailure;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -45,13 +45,13 @@ impl RetestResult {
     }
 
     /// Returns the result of a failure that the replay in `run` is the first to have.
-    pub(super) fn also_found(failure: DistinctFailure, run: &RunFolder) -> Self {
+    pub(super) fn also_found(failure: Finding, run: &RunFolder) -> Self {
         let result = Self::new(SoughtFailure::new(failure, Vec::new()), RunCounts::default());
         Self { is_new: true, example: Some(run.clone()), ..result }
     }
 
     /// Notes whether one of the failures that a replay has `found` may have taken the place of this one.
-    pub(super) fn watch_for_successor(&mut self, found: &[DistinctFailure]) {
+    pub(super) fn watch_for_successor(&mut self, found: &[Finding]) {
         if let Some(other) = found.iter().find(|other| self.sought.may_have_become(other)) {
             self.doubt = Some(Doubt::Successor(other.id()));
         }

@@ -6,7 +6,7 @@ use super::replays::Replays;
 use super::{Replay, Retest, RetestResult, RetestSettings};
 use reader::output::terminal::status;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -22,8 +22,8 @@ impl RunRetest {
     /// Follows the `wanted` one of `all` failures of the run in `folder`, with the replays that decide soonest.
     pub(crate) fn new(
         folder: &RunFolder,
-        all: &[DistinctFailure],
-        wanted: &DistinctFailure,
+        all: &[Finding],
+        wanted: &Finding,
         settings: &RetestSettings,
     ) -> Self {
         let evidence = Evidence::read(folder, all, wanted);
@@ -37,8 +37,8 @@ impl RunRetest {
     /// Like [`Self::new`], but plays only the run's own plan.
     pub(super) fn of_own_plan(
         folder: &RunFolder,
-        all: &[DistinctFailure],
-        wanted: &DistinctFailure,
+        all: &[Finding],
+        wanted: &Finding,
         settings: &RetestSettings,
     ) -> Self {
         let baseline = Evidence::read(folder, all, wanted).whole();
@@ -171,8 +171,7 @@ mod tests {
     #[test]
     fn a_fix_needs_a_pass_of_the_own_plan_and_no_failure() {
         let answer = |failures, passes| {
-            let failure =
-                DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
+            let failure = Finding::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
             let before = FailureRate { failures: 10, runs: 10 };
             let counts = RunCounts { before, failures, passes, ..RunCounts::default() };
             RetestResult::new(SoughtFailure::new(failure, Vec::new()), counts)

@@ -7,7 +7,7 @@ use super::followed::{FollowedFailure, ReplayedRun, counts_under, is_listed_as};
 use super::{Replay, Retest, RetestResult, RetestSettings};
 use crate::nights::series::PastRun;
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::trials::TrialOutcome;
 use records::RunFolder;
 use records::values::exit::Exit;
@@ -22,7 +22,7 @@ const LEAST_BUDGET: Duration = Duration::from_secs(5 * 60);
 pub(crate) struct SeriesRetest {
     runs: Vec<ReplayedRun>,
     /// The distinct failures of the series, each with its system.
-    listed: Vec<(String, DistinctFailure)>,
+    listed: Vec<(String, Finding)>,
     pub(super) followed: Vec<FollowedFailure>,
     /// The failures that the series lacks, each with its system.
     also_found: Vec<(String, RetestResult)>,
@@ -36,14 +36,14 @@ pub(crate) struct SeriesRetest {
 
 /// Returns the distinct failures of `runs` with their systems, the gravest first. As on the page of a series, a missed
 /// write is counted under its neighbour.
-pub(super) fn distinct_failures(runs: &[PastRun]) -> Vec<(&str, &DistinctFailure)> {
+pub(super) fn distinct_failures(runs: &[PastRun]) -> Vec<(&str, &Finding)> {
     let mut all = Vec::new();
     for run in runs {
         all.extend(run.reach.failures().iter().map(|failure| (run.system.as_str(), failure)));
     }
     all.sort_by_key(|(_, failure)| !failure.neighbours().is_empty());
 
-    let mut distinct: Vec<(&str, &DistinctFailure)> = Vec::new();
+    let mut distinct: Vec<(&str, &Finding)> = Vec::new();
     for (system, failure) in all {
         if !distinct.iter().any(|(its, known)| *its == system && is_listed_as(failure, known)) {
             distinct.push((system, failure));
@@ -57,7 +57,7 @@ impl SeriesRetest {
     /// Follows the `wanted` failure, or else all failures of the `runs`.
     pub(crate) fn new(
         runs: Vec<PastRun>,
-        wanted: Option<&DistinctFailure>,
+        wanted: Option<&Finding>,
         settings: &RetestSettings,
     ) -> Self {
         let mut listed = Vec::new();
@@ -142,10 +142,10 @@ impl SeriesRetest {
     }
 
     /// Counts the failures of a replay that repeat none of the series.
-    fn add_new_failures(&mut self, system: &str, run: &RunFolder, found: &[DistinctFailure]) {
+    fn add_new_failures(&mut self, system: &str, run: &RunFolder, found: &[Finding]) {
         for failure in found {
             let is_repeated =
-                |its: &str, known: &DistinctFailure| its == system && counts_under(known, failure);
+                |its: &str, known: &Finding| its == system && counts_under(known, failure);
             if self.listed.iter().any(|(its, known)| is_repeated(its, known)) {
                 continue;
             }
@@ -162,12 +162,12 @@ impl SeriesRetest {
     }
 
     /// Returns the ids of the `found` failures that the series had too, if only as a neighbour.
-    fn known_ids(&self, system: &str, found: &[DistinctFailure]) -> Vec<String> {
+    fn known_ids(&self, system: &str, found: &[Finding]) -> Vec<String> {
         let listed = || self.listed.iter().filter(|(its, _)| its == system);
-        let is_known = |failure: &&DistinctFailure| {
+        let is_known = |failure: &&Finding| {
             listed().any(|(_, known)| counts_under(failure, known) || counts_under(known, failure))
         };
-        found.iter().filter(is_known).map(DistinctFailure::id).collect()
+        found.iter().filter(is_known).map(Finding::id).collect()
     }
 }
 
@@ -219,7 +219,7 @@ impl Retest for SeriesRetest {
         replayed.may_end_early &= !is_undecided;
 
         let name = replayed.past.folder.name();
-        match Vec::from_iter(found.iter().map(DistinctFailure::id)).join(", ") {
+        match Vec::from_iter(found.iter().map(Finding::id)).join(", ") {
             ids if !ids.is_empty() => format!("{name} has {ids}"),
             _ if is_undecided => format!("{name} is undecided"),
             _ => format!("{name} passed"),

@@ -8,7 +8,7 @@ use super::player::Player;
 use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
 use crate::engine::crash_states::{KeptState, KeptStateTrials};
 use reader::output::terminal::{announce, status::count};
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::trials::TrialOutcome;
 use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
@@ -22,17 +22,17 @@ const MOST_STATES: usize = 4;
 /// What the kept states say about a failure.
 #[derive(Clone)]
 pub(super) struct StateEvidence {
-    pub(super) failure: DistinctFailure,
+    pub(super) failure: Finding,
     pub(super) counts: StateCounts,
 }
 
-pub(super) fn counts_of(all: &[StateEvidence], failure: &DistinctFailure) -> Option<StateCounts> {
+pub(super) fn counts_of(all: &[StateEvidence], failure: &Finding) -> Option<StateCounts> {
     let own = all.iter().find(|evidence| evidence.failure.signature == failure.signature);
     own.map(|evidence| evidence.counts)
 }
 
 /// Returns the states of a run on which the server has ended with `failure`.
-fn states_with(run: &RunFolder, failure: &DistinctFailure) -> Vec<KeptState> {
+fn states_with(run: &RunFolder, failure: &Finding) -> Vec<KeptState> {
     let mut states = KeptState::all_of(run);
     if states.is_empty() {
         return states;
@@ -51,7 +51,7 @@ fn states_with(run: &RunFolder, failure: &DistinctFailure) -> Vec<KeptState> {
 pub(super) fn try_states(
     player: &mut Player,
     runs: &[&RunFolder],
-    failure: &DistinctFailure,
+    failure: &Finding,
     log: &TrialLog,
 ) -> Option<StateEvidence> {
     let of_run = |run| states_with(run, failure).into_iter().map(move |state| (run, state));
@@ -107,7 +107,7 @@ pub(super) fn try_states(
 fn counts_before(
     states: &[(&RunFolder, KeptState)],
     runs: &[&RunFolder],
-    failure: &DistinctFailure,
+    failure: &Finding,
 ) -> RunCounts {
     let trials = KeptTrials::read_all(runs, failure);
     let latest = trials.latest_rate(&Played::kept_state());

@@ -6,7 +6,7 @@ use super::result::Doubt;
 use super::*;
 use crate::batch::{CopyTrials, FailureRate, SeriesTrials, failed_code};
 use faults::Random;
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use reader::verdicts::{Check, OutcomeCounts, Verdict};
 use records::limits::{Limit, LimitNote};
 use records::values::seed::Seed;
@@ -22,12 +22,12 @@ static PLAN: LazyLock<Plan> =
     LazyLock::new(|| Plan::resolve(&Request::default(), Seed(1)).unwrap());
 
 /// Returns a crash. Its place may follow the error after ` · `.
-fn crash(text: &str) -> DistinctFailure {
+fn crash(text: &str) -> Finding {
     let (error, place) = text.split_once(" ·").unwrap_or((text, ""));
     let parts = json!({"error": error, "place": place.trim()});
     let signature = from_value(json!({"kind": "crash", "detail": text, "crash": parts})).unwrap();
-    let crash = DistinctFailure::new(signature, Gravity::Crash, text);
-    DistinctFailure { check: "crashes".to_owned(), ..crash }
+    let crash = Finding::new(signature, Gravity::Crash, text);
+    Finding { check: "crashes".to_owned(), ..crash }
 }
 
 /// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
@@ -37,12 +37,11 @@ fn document(words: &str) -> VerdictDocument {
     let failures =
         words.split_whitespace().filter(|word| !["slow", "cut", "instant"].contains(word));
     let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
-    let answers =
-        kinds.iter().map(|kind| DistinctFailure::of_answer_kind((*kind).to_owned().into()));
-    let check = |name, found: Vec<DistinctFailure>| {
+    let answers = kinds.iter().map(|kind| Finding::of_answer_kind((*kind).to_owned().into()));
+    let check = |name, found: Vec<Finding>| {
         let verdict = if found.is_empty() { Verdict::Valid } else { Verdict::Invalid };
         let mut check = Check::new(name, verdict, "");
-        check.set_failures(found);
+        check.set_findings(found);
         check
     };
     let coverage = if words.contains("cut") { Verdict::Unknown } else { Verdict::Valid };
@@ -451,7 +450,7 @@ fn a_power_loss_that_spares_a_file_shows_no_fix_even_if_the_original_did_so() {
 
     let original = original::Original::read(run);
     for (class, passes) in [("power-loss", false), ("partition", true)] {
-        let failure = DistinctFailure { faults_before: [class.to_owned()].into(), ..crash("a") };
+        let failure = Finding { faults_before: [class.to_owned()].into(), ..crash("a") };
         assert_eq!(original.shortfall(&failure, run, &document("")).is_none(), passes, "{class}");
     }
 }

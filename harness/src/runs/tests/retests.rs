@@ -6,7 +6,7 @@ use super::{Combination, Command, Outcome};
 use crate::batch::{CopyTrials, SeriesTrials};
 use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
 use faults::disk::Confined;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -99,7 +99,7 @@ fn retest(
 }
 
 /// Returns whether the edit has left every bug that may have caused a `failure` of the series.
-fn is_still_there(failure: &DistinctFailure, combination: &Combination) -> bool {
+fn is_still_there(failure: &Finding, combination: &Combination) -> bool {
     let mut suspects = combination.code().bugs;
     if suspects.iter().any(|bug| bug.is_known_by(failure)) {
         suspects.retain(|bug| bug.is_known_by(failure));

@@ -2,7 +2,7 @@
 
 use crate::engine::tests::simulation::{Call, Reply};
 use history::NodeId;
-use reader::verdicts::failures::DistinctFailure;
+use reader::verdicts::failures::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ impl Bug {
     }
 
     /// Returns whether this bug causes failures of that kind.
-    pub(super) fn is_known_by(self, failure: &DistinctFailure) -> bool {
+    pub(super) fn is_known_by(self, failure: &Finding) -> bool {
         failure.signature.kind.to_string() == self.kind()
     }
 }

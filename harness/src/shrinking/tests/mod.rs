@@ -10,7 +10,7 @@ use super::steps::{fault, steps};
 use super::trial::{Goal, Trial, Trials, is_over};
 use crate::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
-use reader::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use records::values::exit::Failure;
 use std::time::Duration;
 
@@ -494,7 +494,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
     let mut faults = start(&["partition"]).faults;
     faults[0].how = serde_json::json!({"from": "map"});
     let example = reader::verdicts::VerdictDocument::provisional("run");
-    let failure = DistinctFailure::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
+    let failure = Finding::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
     let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example, &failure);
     assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
     assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");

@@ -6,7 +6,6 @@ use crate::verdicts::Check;
 use crate::verdicts::checks::crashes::is_sanitizer_report;
 use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::evidence::injection::last_outage;
-use crate::verdicts::fact;
 use crate::verdicts::failures::crash::first_of_last_words;
 use history::{Nanos, NodeId};
 use records::event::Phase;
@@ -41,7 +40,7 @@ pub(super) fn exhibits(
     check.set_headline(headline);
     let Crash { time, node, log, .. } = crash;
 
-    let crashes = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
+    let crashes = check.details.unexplained.len();
     let others =
         if crashes > 1 { format!(", the first of {crashes} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
@@ -84,7 +83,7 @@ fn headline(
 ) -> String {
     let Crash { time, node, kind, log } = *crash;
 
-    let upgrade = check.get_str(fact::UPGRADE_STEP);
+    let upgrade = check.details.upgrade_step.as_deref();
     let upgrade = upgrade.map(|step| format!(" after its {step}"));
     let outage = match last_outage(injections, node, time) {
         // The outage is named only if it lasted until the crash.

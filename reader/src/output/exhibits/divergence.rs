@@ -5,7 +5,7 @@ use super::{Exhibit, Sources};
 use crate::output::log_text::seconds;
 use crate::verdicts::checks::replicas::{Replica, listed};
 use crate::verdicts::explanation::{Scene, may_store};
-use crate::verdicts::{Check, Reason, fact};
+use crate::verdicts::{Check, Reason};
 use history::{Nanos, NodeId};
 use records::values::text::label;
 use records::{Observation, Observed};
@@ -21,7 +21,7 @@ pub(super) fn exhibits(check: &mut Check, sources: &Sources<'_>, scene: &Scene) 
     // The first node is the one that differs. But if only two were compared, either may be the wrong one.
     let suspects = if nodes.len() > 2 { &nodes[..1] } else { &nodes[..] };
     // The system's word for a position in its log.
-    let position = check.get_str(fact::POSITION).unwrap_or("position").to_owned();
+    let position = check.details.position.as_deref().unwrap_or("position").to_owned();
     let mut exhibits = Vec::new();
     if check.reason() == Some(Reason::DifferentStates)
         && let [node, others @ ..] = &nodes[..]

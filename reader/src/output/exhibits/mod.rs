@@ -13,11 +13,10 @@ mod stall;
 mod tests;
 
 use super::log_text::seconds;
-use crate::verdicts::checks::raft;
+pub(super) use crate::verdicts::Exhibit;
 use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::explanation::{effects, scene};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::failures::gravest_position;
+use crate::verdicts::failures::{failures_of, gravest_position};
 use crate::verdicts::judging::CheckInput;
 use crate::verdicts::{Check, CheckName, VerdictDocument};
 use faults::Receipt;
@@ -25,21 +24,7 @@ use history::History;
 use records::plan::PlanRecord;
 use records::values::text::printable;
 use records::{Observation, RunFolder};
-use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
-
-/// The fact of a check that holds its exhibits.
-const EXHIBITS: FactKey<Vec<Exhibit>> = FactKey::new("exhibits");
-
-/// A table or some quoted lines, under a title.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Exhibit {
-    pub(super) title: String,
-    /// The rows, starting with the heads of the columns.
-    pub(super) table: Vec<Vec<String>>,
-    pub(super) lines: Vec<String>,
-}
 
 impl Exhibit {
     fn of_lines(title: String, lines: Vec<String>) -> Self {
@@ -86,12 +71,12 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Recovery)) {
         stall::add_log_lines(check, sources);
     }
-    document.list_failures();
+    document.failures = failures_of(&document.checks);
 
     let injections = injections(sources.receipts, &sources.history.nemesis);
     let Some(scene) = scene(document, &injections, sources.observations) else { return };
     let failed = gravest_position(&document.checks).map(|position| &mut document.checks[position]);
-    let Some(check) = failed.filter(|check| !check.has(EXHIBITS)) else { return };
+    let Some(check) = failed.filter(|check| check.details.exhibits.is_none()) else { return };
     let mut exhibits = match check.known_name() {
         Some(CheckName::Crashes) => {
             crash::exhibits(check, sources, &effects(&injections, sources.observations))
@@ -104,25 +89,27 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     // A table with one row has only the heads of its columns.
     exhibits.retain(|exhibit| exhibit.table.len() > 1 || !exhibit.lines.is_empty());
     quotes::shorten_paths(&mut exhibits, sources.folder);
-    check.set(EXHIBITS, exhibits);
+    check.details.exhibits = Some(exhibits);
 }
 
 /// Gives the gravest failure these exhibits, each a title with its lines. A simulation has no records to make them from.
 pub fn attach_lines(document: &mut VerdictDocument, exhibits: Vec<(String, Vec<String>)>) {
     let Some(position) = gravest_position(&document.checks) else { return };
     let exhibits = exhibits.into_iter().map(|(title, lines)| Exhibit::of_lines(title, lines));
-    document.checks[position].set(EXHIBITS, exhibits.collect());
+    document.checks[position].details.exhibits = Some(exhibits.collect());
 }
 
 /// Returns the messages of the first proof of the check `raft`.
 fn raft_messages(check: &Check) -> Option<Exhibit> {
-    let proof = check.get(raft::PROOFS)?.into_iter().next()?;
+    let proof = check.details.proofs.first()?;
     let lines = proof.steps.iter().map(|step| format!("{} s  {step}", seconds(step.time)));
     Some(Exhibit::of_lines("The messages that prove it".to_owned(), lines.collect()))
 }
 
 pub(super) fn stored(checks: &[Check]) -> Vec<Exhibit> {
-    gravest_position(checks).and_then(|position| checks[position].get(EXHIBITS)).unwrap_or_default()
+    gravest_position(checks)
+        .and_then(|position| checks[position].details.exhibits.clone())
+        .unwrap_or_default()
 }
 
 /// Returns the stored exhibits as printable lines, the most important exhibit first.

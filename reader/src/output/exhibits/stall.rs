@@ -3,7 +3,7 @@
 use super::quotes::{self, LogDigest};
 use super::{Exhibit, Sources, logged_errors};
 use crate::verdicts::explanation::Scene;
-use crate::verdicts::{Check, Reason, fact};
+use crate::verdicts::{Check, Reason};
 use history::{Nanos, NodeId, Outcome};
 use records::{Observation, Observed, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
         exhibits.push(operations(sources, &times));
     }
 
-    let errors = check.failures().into_iter().next().map(|failure| failure.logged_errors);
+    let errors = check.failures().into_iter().next().map(|failure| failure.logged_errors.clone());
     let title = "The errors that the nodes logged and survived".to_owned();
     exhibits.push(Exhibit::of_lines(title, errors.unwrap_or_default()));
 
@@ -50,8 +50,8 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
 /// Adds to each stall the line that was repeated most unusually until its limit had passed, and the logged errors.
 pub(super) fn add_log_lines(check: &mut Check, sources: &Sources<'_>) {
     let stuck = check.failed_nodes();
-    let limit_nanos = (check.get(fact::LIMIT_SECONDS).unwrap_or(0.0) * 1e9) as u64;
-    check.annotate_failures(|failure| {
+    let limit_nanos = (check.details.limit_seconds.unwrap_or(0.0) * 1e9) as u64;
+    for failure in &mut check.findings {
         if failure.repeated_line.is_none()
             && let Some(start) = failure.time
         {
@@ -66,7 +66,7 @@ pub(super) fn add_log_lines(check: &mut Check, sources: &Sources<'_>) {
                 failure.logged_errors.push(format!("{} more", errors.len() - ERRORS));
             }
         }
-    });
+    }
 }
 
 fn time_label(time: &Nanos) -> String {

@@ -22,7 +22,7 @@ fn cases(page: &Page) -> Vec<TestCase> {
 /// Returns the test for the check at index `number`, with its explanation and the warnings of all checks.
 fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     // Only the workload's check, which comes first, has counterexamples.
-    let violation = if number == 0 && check.verdict == Verdict::Invalid {
+    let violation = if number == 0 && check.verdict() == Verdict::Invalid {
         page.violations.first()
     } else {
         None
@@ -46,7 +46,7 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
             for (name, text) in Origin::lines(std::slice::from_ref(check)) {
                 lines.push(format!("{name}: {text}"));
             }
-            lines.extend(check.hints.clone());
+            lines.extend(check.remedies().into_iter().map(str::to_owned));
             (&check.message, lines)
         }
     };
@@ -54,9 +54,10 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     for failure in check.failures().iter().take(failure_lines::LISTED) {
         lines.push(format!("Failure: {}", failure_lines::one_line(failure)));
     }
+    lines.extend(check.further_doubts().iter().map(|doubt| format!("Doubt: {}", doubt.text)));
     // A warning of any check may cast doubt on a violation.
     lines.extend(ShownChecks::new(&page.checks).all_warnings().cloned());
-    TestCase { lines, ..TestCase::new(&check.name, check.verdict, message) }
+    TestCase { lines, ..TestCase::new(&check.name, check.verdict(), message) }
 }
 
 /// Renders a JUnit test suite. Invalid checks become failures, and unknown checks become errors.

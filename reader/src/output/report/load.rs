@@ -84,11 +84,11 @@ impl Inputs {
             Err(failure) => {
                 judge_history(&folder.history(), options, model).map(|(history, mut verdict)| {
                     verdict.checks.push(Check::of(
-                        CheckName::Run,
+                        CheckName::Records,
                         Verdict::Unknown,
                         failure.message,
                     ));
-                    verdict.verdict = VerdictDocument::worst(&verdict.checks);
+                    verdict.sum_up();
                     (history, verdict)
                 })
             }
@@ -200,7 +200,7 @@ impl Inputs {
         for check in &mut verdict.checks {
             explain(check, &recording);
         }
-        verdict.list_failures();
+        verdict.sum_up();
     }
 
     /// Returns the time and the nodes of the failure, if the run has failed.

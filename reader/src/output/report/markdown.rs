@@ -5,17 +5,19 @@ use super::page::{Page, ViolationPanel};
 use crate::output::exhibits;
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
+use crate::verdicts::Check;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 use records::values::text::printable;
 
 pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
     let mut blocks = first_screen(inputs, page);
     let checks = ShownChecks::new(&page.checks);
-    let rows = checks
-        .rows
-        .iter()
-        .map(|check| [check.title().to_owned(), check.verdict.to_string(), check.message.clone()]);
+    let rows = checks.rows.iter().map(|check| {
+        [check.title().to_owned(), check.verdict().to_string(), check.message.clone()]
+    });
     blocks.push(table(["check", "verdict", "finding"], rows));
+    let doubts = checks.rows.iter().flat_map(Check::further_doubts);
+    blocks.extend(doubts.map(|doubt| format!("Doubt: {}", escape(&doubt.text))));
     blocks.extend(checks.skipped.iter().map(|line| format!("{}.", escape(line))));
     blocks.extend(page.notes.iter().map(|note| format!("Note: {}", escape(note))));
     let settings: String =

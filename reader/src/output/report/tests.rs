@@ -127,8 +127,8 @@ fn moments_and_the_strike_before_a_crash_are_shown() {
     let moments = json!({"seen": 4, "struck": 1, "never_struck": ["connect"], "growth": growth});
     let origin = json!({"fault": "n1 lost power before the sync of `<wal>`."});
     let checks = vec![
-        Check::new("crashes", Verdict::Invalid, "n1 ended by itself").fact("origin", origin),
-        Check::new("coverage", Verdict::Valid, "").fact("moments", moments),
+        Check::new("crashes", Verdict::Invalid, "n1 ended by itself").figure("origin", origin),
+        Check::new("coverage", Verdict::Valid, "").figure("moments", moments),
     ];
 
     let folder = tempfile::tempdir().unwrap();

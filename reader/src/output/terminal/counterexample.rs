@@ -8,7 +8,7 @@ use super::timeline;
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits, failure_lines};
 use crate::verdicts::explanation::{self, Origin};
-use crate::verdicts::{Check, CheckName, Explanation, Verdict, VerdictDocument, fact};
+use crate::verdicts::{Check, CheckName, Explanation, Verdict, VerdictDocument};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
@@ -30,9 +30,9 @@ pub(super) fn lines(document: &VerdictDocument, is_verbose: bool, style: &Style)
     }
 
     // Among several rules of a check, the broken one is the reason.
-    let shows_promise = is_verbose || check.has(fact::BROKEN_RULE);
+    let shows_promise = is_verbose || check.details.broken_rule.is_some();
     let mut labelled = Vec::new();
-    if shows_promise && check.verdict == Verdict::Invalid {
+    if shows_promise && check.verdict() == Verdict::Invalid {
         let promise = explanation.map(|explanation| explanation.promise);
         let promise = promise.unwrap_or_else(|| explanation::promise(check, None));
         labelled.push(("Broken promise", promise));
@@ -67,7 +67,7 @@ fn list(document: &VerdictDocument, style: &Style) -> Vec<String> {
         let text = failure_lines::one_line(failure);
         lines.extend(failure.check_in(document).map(|check| row(check, &text, style)));
     }
-    for check in document.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
+    for check in document.checks.iter().filter(|check| check.verdict() == Verdict::Invalid) {
         if failures.iter().all(|failure| failure.check != check.name) {
             lines.push(row(check, check.headline(), style));
         }
@@ -102,7 +102,7 @@ fn proof_lines(
     lines.extend(explanation.reasons.iter().filter(is_shown).map(|sentence| paragraph(sentence)));
 
     // The drawing of a run has the roles of the nodes. Without a run, the circumstances name the faults.
-    let are_circumstances_drawn = is_drawn && check.has(explanation::ORIGIN);
+    let are_circumstances_drawn = is_drawn && check.details.origin.is_some();
     if is_verbose || !are_circumstances_drawn {
         lines.extend(explanation.circumstances.iter().map(|sentence| paragraph(sentence)));
     }
@@ -181,7 +181,7 @@ fn others(check: &Check) -> Option<String> {
         && shown.blocked.is_empty()
         && !shown.operations.is_empty();
     let number = count(check.violations.len() as u64, "violation");
-    if sums_up && !others.is_empty() || check.has(fact::WRONG_ANSWERS) {
+    if sums_up && !others.is_empty() || !check.details.wrong_answers.is_empty() {
         return Some(format!("In all, {number}: {}.", printable(&check.message)));
     }
     // Violations on other keys need no sentence, because the caption counts the failed keys.
@@ -202,8 +202,8 @@ pub(super) fn aligned_row(
     style: &Style,
 ) -> String {
     let width = longest_title.max(12);
-    let word = check.verdict.to_string();
-    let word = if check.verdict == Verdict::Invalid { word.to_uppercase() } else { word };
-    let word = style.ruling(check.verdict, &format!("{word:<7}"));
+    let word = check.verdict().to_string();
+    let word = if check.verdict() == Verdict::Invalid { word.to_uppercase() } else { word };
+    let word = style.ruling(check.verdict(), &format!("{word:<7}"));
     style.hanging(&format!("  {:<width$}  {word}  ", check.title()), &printable(text))
 }

@@ -31,7 +31,7 @@ pub fn judged(name: &str, workload: &str, document: &VerdictDocument, style: &St
         say(&explanation.headline);
     }
     for check in &document.checks {
-        if check.verdict != Verdict::Valid {
+        if check.verdict() != Verdict::Valid {
             say(&format!("{}: {}", check.name, printable(&check.message)));
         }
         for warning in &check.warnings {

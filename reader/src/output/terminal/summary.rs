@@ -10,21 +10,23 @@ use super::style::Style;
 use super::{levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::output::next_steps;
-use crate::verdicts::checks::raft;
 use crate::verdicts::explanation::ShownChecks;
-use crate::verdicts::failures::DistinctFailure;
+use crate::verdicts::failures::Finding;
 use crate::verdicts::judging::model_flag;
 use crate::verdicts::{
-    Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation, fact,
+    Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation,
 };
 use records::values::duration::short;
 use records::values::exit::Failure;
 use records::values::text::shell_path;
 use records::values::text::{label, printable};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The maximum number of undecided keys to list. The rest are only counted.
 const MAX_UNDECIDED: usize = 3;
+/// The maximum number of doubts to list beside those in the rows. The report has all.
+const MAX_DOUBTS: usize = 6;
 /// How many lines a reader is assumed to see at once.
 const SCREEN_LINES: usize = 25;
 /// The indentation of every line that is not a status line.
@@ -116,9 +118,9 @@ fn checks(
     // How well the system was tested says nothing about a violation that was found.
     let is_brief = document.verdict == Verdict::Invalid && !is_verbose;
     if is_brief {
-        shown.rows.retain(|check| check.verdict == Verdict::Invalid || !is_about_the_test(check));
-        shown.warnings = document.checks.iter().flat_map(Check::cause_warnings).collect();
-        shown.drop_warnings_of_time();
+        shown.rows.retain(|check| !is_about_the_test(check));
+        let causes = document.checks.iter().flat_map(|check| &check.details.cause_warnings);
+        shown.warnings = causes.cloned().collect();
     }
     let has_row = |check: &&Check| is_verbose || needs_row(check, &shown, document);
     let (with_row, without_row): (Vec<&Check>, Vec<&Check>) = shown.rows.iter().partition(has_row);
@@ -140,7 +142,11 @@ fn checks(
     }
 
     if document.verdict != Verdict::Invalid {
-        lines.extend(shown.rows.iter().flat_map(|check| left_out(check, style, is_verbose)));
+        let left_out = shown.rows.iter().flat_map(Check::left_out);
+        lines.extend(left_out.map(|text| style.labelled("Not tested", &printable(&text))));
+    }
+    for doubt in shown.rows.iter().flat_map(Check::further_doubts).take(MAX_DOUBTS) {
+        lines.push(style.labelled(&style.uncertain("      doubt:"), &printable(&doubt.text)));
     }
     if !is_brief {
         lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
@@ -156,7 +162,7 @@ fn checks(
 /// Returns whether a check gets a row of its own even without `--verbose`.
 fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> bool {
     let is_invalid = document.verdict == Verdict::Invalid;
-    match check.verdict {
+    match check.verdict() {
         Verdict::Valid if is_invalid || is_about_the_test(check) => false,
         Verdict::Valid => shown.rows.len() == 1 || has_news(check),
         // The story of the failure shows these.
@@ -167,7 +173,7 @@ fn needs_row(check: &Check, shown: &ShownChecks, document: &VerdictDocument) -> 
 
 /// Returns a line that names the passed checks among `checks`, followed by what was tested.
 fn passed_lines(checks: &[&Check], style: &Style) -> Vec<String> {
-    let passed = checks.iter().copied().filter(|check| check.verdict == Verdict::Valid);
+    let passed = checks.iter().copied().filter(|check| check.verdict() == Verdict::Valid);
     let mut lines = Vec::new();
     let names = Vec::from_iter(passed.clone().map(Check::title)).join(", ");
     if !names.is_empty() {
@@ -182,7 +188,7 @@ fn passed_lines(checks: &[&Check], style: &Style) -> Vec<String> {
 /// Counts the faults of a run. Returns `None` for a history without a run, and if the line `Tested` has the faults.
 fn injected_faults(document: &VerdictDocument) -> Option<String> {
     let coverage = document.checks.iter().find(|check| check.is(CheckName::Coverage))?;
-    if coverage.verdict == Verdict::Valid && document.verdict != Verdict::Invalid {
+    if coverage.verdict() == Verdict::Valid && document.verdict != Verdict::Invalid {
         return None;
     }
     let mut classes = Vec::new();
@@ -194,22 +200,6 @@ fn injected_faults(document: &VerdictDocument) -> Option<String> {
     Some(if classes.is_empty() { "no fault was injected".to_owned() } else { classes.join(", ") })
 }
 
-/// Returns the lines that say what a check found to be missing from the test.
-fn left_out(check: &Check, style: &Style, is_verbose: bool) -> Vec<String> {
-    let unsupported = check.get(fact::UNSUPPORTED);
-    let unsupported =
-        unsupported.map(|names| names.join(", ") + ": the system does not support it");
-    let mut lines = Vec::new();
-    let unjudged_rules = check.get(raft::UNJUDGED).into_iter().flatten();
-    for text in unsupported.into_iter().chain(check.untested_durability()).chain(unjudged_rules) {
-        lines.push(style.labelled("Not tested", &printable(&text)));
-    }
-    for text in check.unreached(is_verbose) {
-        lines.push(style.labelled("Not seen", &printable(&text)));
-    }
-    lines
-}
-
 /// Returns whether a check judges the test and not the system. That it passed says nothing about a failure.
 fn is_about_the_test(check: &Check) -> bool {
     check.is(CheckName::Coverage) || check.is(CheckName::Power)
@@ -217,15 +207,11 @@ fn is_about_the_test(check: &Check) -> bool {
 
 /// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
 fn has_news(check: &Check) -> bool {
-    let has_any = |key| check.get::<u64>(key).is_some_and(|count| count > 0);
-    let is_news = match check.known_name() {
-        Some(CheckName::Planted | CheckName::Messages | CheckName::Raft) => true,
-        // Servers started on crash states, but none of their data was read.
-        Some(CheckName::States) => !has_any(fact::READ),
-        Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),
-        _ => false,
-    };
-    is_news || check.has(fact::PROMISE) || has_any(fact::COMPARED_OBJECTS)
+    let is_always_news = matches!(
+        check.known_name(),
+        Some(CheckName::Planted | CheckName::Messages | CheckName::Raft)
+    );
+    is_always_news || check.details.has_news || check.details.promise.is_some()
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
@@ -283,7 +269,7 @@ pub fn one_line(
         injected => parts.push(count(injected, "fault")),
     }
 
-    let ids = Vec::from_iter(document.failures.iter().map(DistinctFailure::id));
+    let ids = Vec::from_iter(document.failures.iter().map(Finding::id));
     if !ids.is_empty() {
         parts.push(printable(&ids.join(", ")));
     } else if document.verdict == Verdict::Valid {
@@ -356,7 +342,7 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
 /// returns only the name of the algorithm.
 fn algorithms(check: &Check) -> Option<&str> {
-    let algorithms = check.get_str(fact::ALGORITHM).or(check.get_str(fact::ALGORITHMS));
+    let algorithms = check.details.algorithm.as_deref().or(check.details.algorithms.as_deref());
     algorithms.filter(|algorithms| !algorithms.is_empty())
 }
 
@@ -395,19 +381,20 @@ fn warnings(checks: &ShownChecks, printed: &[String], style: &Style) -> Vec<Stri
 fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
-        Verdict::Invalid => check.verdict == Verdict::Invalid && check.unknown.is_empty(),
+        Verdict::Invalid => check.verdict() == Verdict::Invalid && check.unknown.is_empty(),
         // After a stall, the other checks only lack answers.
         Verdict::Unknown if document.gravest_check().is_some() => !check.failures().is_empty(),
-        Verdict::Unknown => check.verdict != Verdict::Valid,
+        Verdict::Unknown => check.verdict() != Verdict::Valid,
         Verdict::Valid | Verdict::Error => false,
     };
     let mut lines = Vec::new();
     if let Some(text) = level_that_holds(document) {
         lines.push(style.unbroken_in_pipes().labelled("Strongest", &text));
     }
+    let mut said = BTreeSet::new();
     for check in document.checks.iter().filter(is_wanted) {
-        let hints = check.hints.iter().map(|hint| completed(hint, document, context));
-        let hints = hints.chain(check.advice());
+        let hints = check.remedies().into_iter().map(|hint| completed(hint, document, context));
+        let hints = hints.chain(check.advice()).filter(|hint| said.insert(hint.clone()));
         lines.extend(hints.map(|hint| style.labelled("hint:", &style.path(&hint))));
     }
     let leads = document.checks.iter().flat_map(Check::leads);
@@ -419,14 +406,14 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
 /// judged levels and did not pass.
 fn level_that_holds(document: &VerdictDocument) -> Option<String> {
     let [check] = &document.checks[..] else { return None };
-    if check.verdict == Verdict::Valid || !check.has(fact::LEVELS) {
+    if check.verdict() == Verdict::Valid || check.details.levels.is_empty() {
         return None;
     }
     let mut text = match check.strongest_level() {
         Some(level) => format!("level that holds: {level}"),
         None => "level that holds: none of those that were decided".to_owned(),
     };
-    if check.is(CheckName::Isolation) && check.verdict == Verdict::Invalid {
+    if check.is(CheckName::Isolation) && check.verdict() == Verdict::Invalid {
         text += &format!(" · {}", printable(&check.message));
     }
     Some(text)

@@ -298,8 +298,8 @@ fn summaries(plain: Style) -> String {
     weak.warnings.push("no change of leader was observed".to_owned());
 
     let mut unknown = Check::new("linearizable", Verdict::Unknown, "budget spent on 5 keys")
-        .fact("algorithms", "blocks 3, search 56")
-        .fact("keys", 64);
+        .figure("algorithms", "blocks 3, search 56")
+        .figure("keys", 64);
     unknown.unknown = (1..=5)
         .map(|key| UnknownKey {
             key: Some(format!("k{key}")),
@@ -317,13 +317,13 @@ fn summaries(plain: Style) -> String {
     let failed = document(Verdict::Invalid, invalid.clone());
 
     let mut foreign = Check::new("linearizable", Verdict::Invalid, "no order is legal")
-        .fact("algorithms", "search 1")
-        .fact("algorithm", "search");
+        .figure("algorithms", "search 1")
+        .figure("algorithm", "search");
     foreign.violations.push(violation_by_place());
 
     let mut text = String::new();
     for check in [valid, weak, unknown, invalid, foreign] {
-        let document = document(check.verdict, check);
+        let document = document(check.verdict(), check);
         text.push_str(&summary::render(&document, &context(), &plain));
         text.push_str(&summary::one_line(&document, "3/20", "9", "results/x", &plain));
     }
@@ -397,7 +397,7 @@ fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
         ("protocol", "dropped", 1, true),
         ("protocol", "dropped", 0, false),
     ] {
-        let check = Check::new(name, Verdict::Valid, "its message").fact(fact, count);
+        let check = Check::new(name, Verdict::Valid, "its message").figure(fact, count);
         let document = document(Verdict::Valid, check);
         let text = summary::render(&document, &context(), &Style::default());
         assert_eq!(text.contains("its message"), has_row, "{fact} {count}: {text}");

@@ -5,8 +5,7 @@
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, ok_operations};
-use crate::verdicts::fact::{FactKey, Remark};
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Remark, Verdict, VerdictDocument};
 use faults::Moment;
 use history::{Nanos, NodeId, Operation, Outcome};
 use records::RunFolder;
@@ -15,8 +14,6 @@ use records::logs::{LogFile, LogReader, error_message};
 use records::values::text::{label, without_colours};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The fact of the check `crashes` that lists the leads.
-const LEADS: FactKey<Vec<Remark>> = FactKey::new("leads");
 const LEAD_LIMIT: usize = 3;
 /// How long the nodes may need to reconnect after the cluster serves again.
 const GRACE_NANOS: u64 = 1_000_000_000;
@@ -31,7 +28,7 @@ const QUOTED_CHARACTERS: usize = 200;
 
 impl Check {
     pub(crate) fn leads(&self) -> impl Iterator<Item = String> {
-        self.get(LEADS).into_iter().flatten().map(|lead| lead.text)
+        self.details.leads.iter().map(|lead| lead.text.clone())
     }
 }
 
@@ -46,7 +43,7 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
         records::growth::read(folder).into_iter().map(|growth| ("growth", growth.to_string()));
     let errors = lasting_errors(folder, &evidence.facts).into_iter().map(|text| ("error", text));
     for (code, text) in growth.chain(errors).take(LEAD_LIMIT) {
-        check.push(LEADS, Remark { code: code.to_owned(), text });
+        check.details.leads.push(Remark { code: code.to_owned(), text });
     }
 }
 

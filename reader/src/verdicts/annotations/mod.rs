@@ -6,25 +6,17 @@
 mod leads;
 
 use super::causes::{advice, busy_machine};
-use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
-use super::evidence::facts::{Facts, Injection};
 use super::explanation::{Origin, Window, add_fault_bars, add_shards, effects, scene};
-use super::failures::{DistinctFailure, Recurrence};
-use super::{Check, VerdictDocument};
-use crate::verdicts::fact;
+use super::{Check, CheckName, Mark, Verdict, VerdictDocument};
 use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
 
-/// For how long after its end a fault may cause a failure again, for example through a log that it has damaged.
-const AFTERMATH_NANOS: u64 = 5_000_000_000;
-
 pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     if let Some(plan) = evidence.plan {
-        let is_stalled = coverage::stall(evidence, plan).is_some();
-        advice::drop_useless_time(&mut document.checks, &evidence.facts, is_stalled);
-        unreached::note(document, plan, evidence.further.moments.as_ref());
+        advice::drop_useless_time(&mut document.checks, &evidence.facts);
         busy_machine::advise(document, &evidence.facts, plan);
+        warn_of_missed_bug(document, plan.bug.as_deref());
     }
     if let Some(shards) = evidence.further.shards.as_deref() {
         add_shards(&mut document.checks, shards);
@@ -36,65 +28,50 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     leads::add(document, evidence);
 }
 
-/// Adds to each failure its window, its suspects, and the classes of the faults that had begun before its first sign.
+/// Says how close a pass came to its seeded bug.
+fn warn_of_missed_bug(document: &mut VerdictDocument, bug: Option<&str>) {
+    let Some(bug) = bug.filter(|_| document.verdict == Verdict::Valid) else { return };
+    let why = match document.coverage.marks.get(bug) {
+        None | Some(Mark { reached: 0, triggered: 0 }) => "its code was not seen to run",
+        Some(Mark { triggered: 0, .. }) => "its code ran, but never changed what a node did",
+        Some(_) => "it changed what a node did, but no check saw harm",
+    };
+    for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Coverage)) {
+        let advice = "`--faults all --until-failure` keeps looking";
+        check.warnings.push(format!("the bug {bug} was not caught: {why}; {advice}"));
+    }
+}
+
+/// Adds to each finding its window, its suspects, and the classes of the faults that had begun before its first sign.
 fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
     let facts = &evidence.facts;
     let effects = effects(facts.injections, facts.observations);
     for check in checks {
-        let failures = check.failures();
-        let windows = failures.iter().map(|failure| Window::of_failure(failure, check, facts));
-        let mut windows = Vec::from_iter(windows).into_iter();
-        let recurrences =
-            failures.iter().map(|failure| recurrences(failure, check, facts, &effects));
-        let mut recurrences = Vec::from_iter(recurrences).into_iter();
-        check.annotate_failures(|failure| {
-            let window = windows.next().flatten();
+        let windows =
+            check.findings.iter().map(|finding| Window::of_failure(finding, check, facts));
+        let windows = Vec::from_iter(windows);
+        for (finding, window) in check.findings.iter_mut().zip(windows) {
             if let Some(window) = &window {
-                failure.time = Some(window.seen_wrong);
-                failure.seen_right = window.seen_right;
+                finding.time = Some(window.seen_wrong);
+                finding.seen_right = window.seen_right;
                 let suspects = window.suspects(&effects, facts.observations);
-                failure.suspects = suspects.iter().map(|fault| fault.id).collect();
+                finding.suspects = suspects.iter().map(|fault| fault.id).collect();
                 // The turns of a rolling crash share an id.
-                failure.suspects.dedup();
+                finding.suspects.dedup();
             }
 
+            // The faults of the run do not explain a crash state, whose power loss is only simulated.
+            let of_state = finding.is_of_crash_state().then(|| finding.faults_before.clone());
             // Without a time, every fault may have come before the failure.
-            let end = failure.time.unwrap_or(Nanos(u64::MAX));
+            let end = finding.time.unwrap_or(Nanos(u64::MAX));
             let earlier = effects.iter().filter(|fault| fault.began <= end);
-            failure.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
-            failure.faults_in_window = Some(match window {
-                Some(window) => window.classes(&effects),
-                None => failure.faults_before.clone(),
-            });
-
-            failure.recurrences = recurrences.next().unwrap_or_default();
-            failure.drop_alike_recurrences();
-        });
+            finding.faults_before.extend(earlier.map(|fault| fault.fault.clone()));
+            finding.faults_in_window = of_state
+                .or(window.map(|window| window.classes(&effects)))
+                .or_else(|| Some(finding.faults_before.clone()));
+        }
+        check.drop_alike_findings();
     }
-}
-
-/// Returns the recurrences of a failure that have a window, each with the classes in and shortly before that window.
-fn recurrences(
-    failure: &DistinctFailure,
-    check: &Check,
-    facts: &Facts<'_>,
-    effects: &[Injection],
-) -> Vec<Recurrence> {
-    let mut occurrence = failure.clone();
-    let with_classes = |again: &Recurrence| {
-        occurrence.time = Some(again.time?);
-        occurrence.seen_right = again.seen_right;
-        occurrence.violation = again.violation;
-        let window = Window::of_failure(&occurrence, check, facts)?;
-
-        let beginning = window.seen_right.unwrap_or(window.seen_wrong);
-        let since = Nanos(beginning.0.saturating_sub(AFTERMATH_NANOS));
-        let recent = effects.iter().filter(|fault| fault.overlaps(since, beginning));
-        let mut faults_in_window = window.classes(effects);
-        faults_in_window.extend(recent.map(|fault| fault.fault.clone()));
-        Some(Recurrence { faults_in_window, ..again.clone() })
-    };
-    failure.recurrences.iter().filter_map(with_classes).collect()
 }
 
 /// Adds the known bugs of the tested version to the messages of the checks that they explain.
@@ -149,7 +126,7 @@ fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>
     let last = effects.iter().rfind(|fault| fault.start <= failed_at)?;
     let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
     let sentence = last.strike_sentence(receipt, failed_at, facts.observations)?;
-    check.set(fact::LAST_STRIKE, receipt.strike());
+    check.details.last_strike = receipt.strike();
     if check.violations.is_empty() {
         check.warnings.insert(0, format!("before that, {sentence}"));
     }
@@ -178,10 +155,10 @@ mod tests {
 
         // Two crashes come during the kill, one just after it, one without a fault, and one during the pause.
         let mut checks = [Check::new("crashes", Verdict::Invalid, "n2 ended")];
-        checks[0].set_failures([11, 13, 18, 60, 101].map(|second| DistinctFailure {
+        checks[0].set_findings([11, 13, 18, 60, 101].map(|second| Finding {
             time: Some(Nanos(second * SECOND)),
             seen_right: Some(Nanos((second - 1) * SECOND)),
-            ..DistinctFailure::of_output(&["no entry".to_owned()])
+            ..Finding::of_output(&["no entry".to_owned()])
         }));
         add_windows(&mut checks, &Evidence::of(facts));
 

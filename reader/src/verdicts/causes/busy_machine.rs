@@ -1,7 +1,7 @@
 //! Advice for a run that is unknown because a busy machine kept its cluster in elections.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::Nanos;
 use records::event::Phase;
 use records::plan::{PlanRecord, built_in};
@@ -31,35 +31,26 @@ pub(in crate::verdicts) fn advise(
 }
 
 fn replace_advice(checks: &mut [Check], facts: &Facts<'_>, election: Option<Duration>) {
-    // Elections do not explain the other checks, such as a search that ran out of time.
-    let explained = [CheckName::Recovery, CheckName::Coverage, CheckName::Power];
-    let is_explained = |check: &Check| {
-        check.verdict == Verdict::Unknown && explained.iter().any(|name| check.is(*name))
-    };
-    let Some(first) = checks.iter().position(is_explained) else { return };
     let elections = elections_under_load(facts);
     if elections < LEAST_ELECTIONS {
         return;
-    }
-
-    for check in &mut *checks {
-        check.drop_time_warnings();
-        for warning in &mut check.warnings {
-            *warning = warning.replace(RATE_ADVICE, "");
-        }
-        if is_explained(check) {
-            check.hints.retain(|hint| !hint.contains("`--time`") && !hint.contains("`--rate`"));
-        }
     }
 
     let remedy = match election {
         Some(election) => format!("start a run with a longer `--election` than {}", text(election)),
         None => "give the nodes a longer election timeout".to_owned(),
     };
-    let hint = format!(
+    let remedy = format!(
         "the machine was too busy for the cluster to keep a leader: {elections} elections began without a fault; stop other work, or {remedy}"
     );
-    checks[first].hints.insert(0, hint);
+    for check in checks.iter_mut().filter(|check| check.judges_liveness()) {
+        for warning in &mut check.warnings {
+            *warning = warning.replace(RATE_ADVICE, "");
+        }
+        for doubt in &mut check.doubts {
+            doubt.remedy.clone_from(&remedy);
+        }
+    }
 }
 
 /// Counts how often a node reported a new term during the work or later, while the machine was busy and no fault was near.

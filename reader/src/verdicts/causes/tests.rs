@@ -105,10 +105,10 @@ fn a_node_that_redirects_serves_and_one_that_is_stuck_does_not() {
         ("n2 fail client-not-ready", "n2 ok", (Unknown, Unknown)),
     ] {
         let run = Run::with_n1(&[&format!("10 write n2 {write}"), &format!("11 read n2 {read}")]);
-        assert_eq!((recovery(&run.facts()).verdict, run.power().verdict), expected, "{write}");
+        assert_eq!((recovery(&run.facts()).verdict(), run.power().verdict()), expected, "{write}");
         // Only a client program may be redirected, so with built-in clients n2 has not served.
         let built_in = Facts { own_clients: true, ..run.facts() };
-        assert_ne!(recovery(&built_in).verdict, Valid, "{write}");
+        assert_ne!(recovery(&built_in).verdict(), Valid, "{write}");
     }
 }
 
@@ -117,7 +117,7 @@ fn redirects_are_no_recovery_if_no_node_serves() {
     let reads = ["11 read n1 n1 ok", "11 read n2 n2 ok"];
     let writes = ["10 write n1 n1 fail not-leader", "10 write n2 n2 fail not-leader"];
     let check = recovery(&Run::new(&[reads, writes].concat()).facts());
-    assert_eq!(check.verdict, Verdict::Invalid);
+    assert_eq!(check.verdict(), Verdict::Invalid);
     assert!(check.message.starts_with("no write through any node"), "{check:?}");
     assert!(check.violations[0].sentences[1].ends_with("often `not-leader` (2)."), "{check:?}");
 }
@@ -128,7 +128,7 @@ fn the_start_of_a_client_is_not_the_nodes_delay() {
     for (failed, expected) in [(38, Verdict::Unknown), (41, Verdict::Invalid)] {
         let failed = format!("{failed} write n2 n2 info timeout");
         let n2 = ["10 write n2 n2 info timeout", &failed, "44 write n2 n2 ok", "45 read n2 n2 ok"];
-        assert_eq!(recovery(&Run::with_n1(&n2).facts()).verdict, expected, "{failed}");
+        assert_eq!(recovery(&Run::with_n1(&n2).facts()).verdict(), expected, "{failed}");
     }
 }
 
@@ -164,7 +164,11 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
             starved,
         };
         run.observations.splice(3..3, (12..=until).step_by(2).map(|at| seen(at, sample(at > 12))));
-        assert_eq!(recovery(&run.facts()).verdict, expected, "{last_write} {until} {stall_p99_ms}");
+        assert_eq!(
+            recovery(&run.facts()).verdict(),
+            expected,
+            "{last_write} {until} {stall_p99_ms}"
+        );
     }
 }
 
@@ -177,7 +181,10 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
     let check = judge(&["3 read n1 n1 fail a", "4 write n1 n1 info b", "5 read n1 n1 fail b"]);
     assert_eq!(check.message, "no operation succeeded while clients worked");
     let errors = "3 of 3 operations of the work ended with an error, most often `b` (2), `a` (1)";
-    assert_eq!((check.verdict, &check.warnings[..]), (Verdict::Unknown, &[errors.to_owned()][..]));
+    assert_eq!(
+        (check.verdict(), &check.warnings[..]),
+        (Verdict::Unknown, &[errors.to_owned()][..])
+    );
     assert_eq!(check.facts["errors"][0], json!({"error": "b", "count": 2}));
 
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 fail a"]);
@@ -190,14 +197,14 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
 
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 ok", "5 write n1 n1 fail a"]);
     assert_eq!(
-        (check.verdict, check.warnings.len()),
+        (check.verdict(), check.warnings.len()),
         (Verdict::Valid, 0),
         "one success of each function is enough"
     );
 
     let few = [&["3 read n1 n1 ok", "4 write n1 n1 ok"][..], &["5 write n1 n1 fail a"; 7]].concat();
     assert_eq!(
-        (judge(&few).verdict, judge(&few).warnings.len()),
+        (judge(&few).verdict(), judge(&few).warnings.len()),
         (Verdict::Valid, 1),
         "seven errors in nine operations deserve a warning"
     );

@@ -1,20 +1,21 @@
 //! The check `clients`: external client programs must follow their protocol.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt};
 use records::Observed;
 
 /// The maximum length of a check's message that fits on a terminal line, in characters.
 const MESSAGE_LIMIT: usize = 80;
 /// How many characters of a client's output are quoted.
 const QUOTE_LIMIT: usize = 20;
+const REMEDY: &str = "what clients wrote to their standard error is in clients.log; `harness help clients` says what they may write";
 
 /// Judges the findings about client programs. The verdict is unknown if a client wrote something invalid or did not
 /// answer, because its other answers are then less reliable too.
 #[must_use]
 pub(crate) fn clients(facts: &Facts<'_>) -> Check {
     let mut findings = Vec::new();
-    let mut first = None;
+    let mut complaints = Vec::new();
     for observation in facts.observations {
         let Observed::Finding { node, text, request } = &observation.what else { continue };
         let who = node.map_or("a client".to_owned(), |node| format!("a client of {node}"));
@@ -23,25 +24,24 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
             Some(request) => format!("{complaint}; it was asked {request}"),
             None => complaint.clone(),
         });
-        first.get_or_insert(complaint);
+        complaints.push(complaint);
     }
 
-    let Some(first) = first else {
+    let Some(first) = complaints.first() else {
         let message = "every client gave one answer per request";
-        return Check::of(CheckName::Clients, Verdict::Valid, message);
+        return Check::passed(CheckName::Clients, message);
     };
 
     let more = match findings.len() {
         1 => String::new(),
         count => format!(" (and {} more)", count - 1),
     };
-    let first = shorten(&first, MESSAGE_LIMIT - more.len());
-    let mut check = Check::of(CheckName::Clients, Verdict::Unknown, format!("{first}{more}"));
-    check.hints.push(
-        "what clients wrote to their standard error is in clients.log; `harness help clients` says what they may write"
-            .to_owned(),
+    let mut check = Check::passed(CheckName::Clients, "");
+    check.add_doubts(
+        complaints.iter().map(|text| Doubt::suspicious(shorten(text, MESSAGE_LIMIT), REMEDY)),
     );
-    check.fact("findings", findings)
+    check.message = shorten(first, MESSAGE_LIMIT - more.len()) + &more;
+    check.figure("findings", findings)
 }
 
 /// Shortens a complaint to `room` characters, and quotes only the beginning of the client's output. The facts of the
@@ -88,9 +88,9 @@ mod tests {
             })
         };
 
-        assert_eq!(check(&[]).verdict, Verdict::Valid);
+        assert_eq!(check(&[]).verdict(), Verdict::Valid);
         let single = check(&[(None, "it wrote `x`")]);
-        assert_eq!(single.verdict, Verdict::Unknown);
+        assert_eq!(single.verdict(), Verdict::Unknown);
         assert_eq!(single.message, "a client: it wrote `x`");
 
         let two = check(&[(Some(NodeId(2)), "it ended"), (None, "x")]);

@@ -5,9 +5,7 @@
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::completed;
-use crate::verdicts::failures::{
-    DistinctFailure, FailureKind, Gravity, Signature, without_details,
-};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature, without_details};
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use faults::{DiskError, Fault, OwnClass, Receipt, registry};
 use history::{Nanos, NodeId, Outcome};
@@ -16,8 +14,8 @@ use records::{Observation, Observed};
 use std::collections::BTreeSet;
 use workloads::ServerFault;
 
-/// The maximum number of failures.
-const FAILURE_LIMIT: usize = 10;
+/// The maximum number of findings.
+const FINDING_LIMIT: usize = 200;
 const WARNING_LIMIT: usize = 3;
 /// The maximum length of a quoted error, in characters.
 const QUOTE_LIMIT: usize = 200;
@@ -58,17 +56,13 @@ impl Report {
         format!("{} failed{node} at {:.1} s: {}", self.subject, self.time.as_seconds(), self.error)
     }
 
-    fn failure(&self) -> DistinctFailure {
+    fn failure(&self) -> Finding {
         let kind = FailureKind::Reason(Reason::ReportedCorruption);
         let title = format!("a server reported corruption: {}", self.signature);
-        DistinctFailure {
+        Finding {
             headline: format!("A server reported corruption; {}", self.describe()),
             time: Some(self.time),
-            ..DistinctFailure::new(
-                Signature::new(kind, &self.signature),
-                Gravity::WrongAnswer,
-                title,
-            )
+            ..Finding::new(Signature::new(kind, &self.signature), Gravity::WrongAnswer, title)
         }
     }
 }
@@ -76,24 +70,25 @@ impl Report {
 /// Returns `None` if no server has reported a fault of its own.
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let mut violations = Vec::new();
+    let mut recurrences = Vec::new();
     let mut warnings = Vec::new();
     let mut listed = BTreeSet::new();
     for report in reports(evidence) {
         let excuse = excuse(&report, evidence);
         // Each signature is listed at most twice: once with an excuse, and once without.
-        if !listed.insert((report.signature.clone(), excuse.is_some())) {
-            continue;
-        }
+        let is_new = listed.insert((report.signature.clone(), excuse.is_some()));
         match excuse {
-            Some(excuse) => warnings.push(format!("{}; {excuse}", report.describe())),
-            None => violations.push(report),
+            Some(excuse) if is_new => warnings.push(format!("{}; {excuse}", report.describe())),
+            Some(_) => {}
+            None if is_new => violations.push(report),
+            None => recurrences.push(report),
         }
     }
     if listed.is_empty() {
         return None;
     }
 
-    let failures = Vec::from_iter(violations.iter().take(FAILURE_LIMIT).map(Report::failure));
+    let failures = violations.iter().chain(&recurrences).take(FINDING_LIMIT).map(Report::failure);
     let headlines = Vec::from_iter(violations.iter().map(Report::describe));
     let mut check = match first_of(&headlines) {
         Some(message) => Check::of(CheckName::Corruption, Verdict::Invalid, message),
@@ -105,7 +100,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
         check = check.at_nodes(first.node.as_slice());
         check.set_moment(first.time);
         check.set_reason(Some(Reason::ReportedCorruption));
-        check.set_failures(failures);
+        check.set_findings(failures);
     }
     Some(check)
 }

@@ -1,10 +1,8 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use crate::verdicts::evidence::Evidence;
-use crate::verdicts::failures::DistinctFailure;
-use crate::verdicts::{
-    Check, CheckName, Explanation, Reason, Verdict, Violation, explanation, fact,
-};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Doubt, Explanation, Reason, Violation, explanation};
 use faults::{Fault, Moment, PowerLoss};
 use records::crash_states::{
     CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
@@ -58,11 +56,11 @@ struct FailedTrial<'a> {
 
 impl FailedTrial<'_> {
     /// Returns the failure, with the signature that the same crash has in a live run.
-    fn distinct(&self, violation: Option<usize>) -> DistinctFailure {
+    fn distinct(&self, violation: Option<usize>) -> Finding {
         let StateFailure { kind, what, details } = self.failure;
         let failure = match kind {
-            StateFailureKind::WrongAnswer => DistinctFailure::of_reason(Reason::WrongData),
-            StateFailureKind::NotServed => DistinctFailure::not_ready(),
+            StateFailureKind::WrongAnswer => Finding::of_reason(Reason::WrongData),
+            StateFailureKind::NotServed => Finding::not_ready(),
             StateFailureKind::Exit => {
                 // The record has the exit status only in words.
                 let is_named =
@@ -73,11 +71,11 @@ impl FailedTrial<'_> {
                     let status = ExitStatus::Code(128 + signal);
                     status.is_crash_signal() && what.contains(&format!("({status})"))
                 };
-                DistinctFailure::of_crash(details, signal.or((1..32).find(is_of_shell)))
+                Finding::of_crash(details, signal.or((1..32).find(is_of_shell)), None)
             }
         };
 
-        DistinctFailure {
+        Finding {
             headline: format!("on the files in {}/, {what}", self.folder),
             time: Some(self.state.time),
             violation,
@@ -170,70 +168,40 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         "a server started on {started} crash states of {} crash points; {data}",
         moments.len()
     );
-    let mut check = Check::of(CheckName::States, Verdict::Valid, message)
-        .with(fact::STARTED, started)
-        .with(fact::READ, read)
-        .with(fact::UNDECIDED, unknown.len() as u64);
+    let mut check = Check::passed(CheckName::States, message).figure("read", read);
+    check.details.started = Some(started);
+    check.details.undecided = Some(unknown.len() as u64);
+    check.details.has_news = read == 0;
 
-    // Wrong answers are the gravest, but come last if the model that judged them is not available here.
-    failed.sort_by_key(|trial| {
-        let is_wrong_answer = trial.failure.kind == StateFailureKind::WrongAnswer;
-        // `false` sorts first.
-        if has_own_model { !is_wrong_answer } else { is_wrong_answer }
-    });
-    if let [first, further @ ..] = &failed[..] {
-        check = with_failure(check, first, has_own_model);
-        add_failures(&mut check, first, further, has_own_model);
-    } else if let Some(why) = unconfirmed {
-        check.verdict = Verdict::Unknown;
-        check.message = format!("on a crash state, {why}");
-    } else {
+    // Wrong answers are the gravest, but only a doubt if the model that judged them is not available here.
+    let is_wrong_answer =
+        |trial: &FailedTrial<'_>| trial.failure.kind == StateFailureKind::WrongAnswer;
+    failed.sort_by_key(|trial| !is_wrong_answer(trial));
+    let (doubted, proven): (Vec<_>, Vec<_>) =
+        failed.iter().partition(|trial| is_wrong_answer(trial) && !has_own_model);
+    if let [first, further @ ..] = &proven[..] {
+        let further = further.iter().map(|trial| trial.distinct(None));
+        check.set_findings([first.distinct(Some(0))].into_iter().chain(further));
+        check.message.clone_from(&check.findings[0].headline);
+        check.set_reason(is_wrong_answer(first).then_some(Reason::WrongData));
+        check = check.at_nodes(&[first.state.node]);
+        explain(&mut check, &first.folder, first.state, first.failure);
+    }
+    for trial in doubted {
+        let remedy =
+            format!("the run judged that by its own model; check {}/trial.jsonl too", trial.folder);
+        check.add_doubt(Doubt::suspicious(trial.distinct(None).headline, remedy));
+    }
+    if let Some(why) = unconfirmed {
+        let remedy = "a longer `--time` tries more crash states";
+        check.add_doubt(Doubt::suspicious(format!("on a crash state, {why}"), remedy));
+    } else if failed.is_empty() {
         check.warnings.extend(doubts);
     }
 
     check.warnings.extend(first_start);
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
     Ok(check)
-}
-
-/// Makes the check invalid because of `trial`, or unknown if another consistency model found its answer wrong.
-fn with_failure(mut check: Check, trial: &FailedTrial<'_>, has_own_model: bool) -> Check {
-    let FailedTrial { folder, state, failure } = trial;
-    check.message = format!("on the files in {folder}/, {}", failure.what);
-    let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
-    if is_wrong_answer && !has_own_model {
-        let hint = format!("the run judged that by its own model; check {folder}/trial.jsonl too");
-        check.verdict = Verdict::Unknown;
-        check.hints = vec![hint];
-        return check;
-    }
-    check.verdict = Verdict::Invalid;
-    check.set_reason(is_wrong_answer.then_some(Reason::WrongData));
-    let symptom = if is_wrong_answer { "a crash state has wrong data" } else { &failure.what };
-    check = check.at_nodes(&[state.node]).with_symptoms([symptom.to_owned()]);
-    explain(&mut check, folder, state, failure);
-    check
-}
-
-/// Lists the failures. A further one gets only a warning if another consistency model found its answer wrong.
-fn add_failures(
-    check: &mut Check,
-    first: &FailedTrial<'_>,
-    further: &[FailedTrial<'_>],
-    has_own_model: bool,
-) {
-    let mut failures = vec![first.distinct(Some(0))];
-    for trial in further {
-        let failure = trial.distinct(None);
-        if trial.failure.kind == StateFailureKind::WrongAnswer && !has_own_model {
-            check.warnings.push(format!("a further crash state failed: {}", failure.headline));
-        } else {
-            failures.push(failure);
-        }
-    }
-    if check.verdict == Verdict::Invalid {
-        check.set_failures(failures);
-    }
 }
 
 /// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.
@@ -320,7 +288,7 @@ mod tests {
 
         let check = last_check(vec![unknown(), TrialResult::Started], true);
         assert_eq!(
-            (check.verdict, check.warnings.len()),
+            (check.verdict(), check.warnings.len()),
             (Verdict::Valid, 1),
             "one start is enough, and the doubt remains as a warning"
         );
@@ -329,7 +297,7 @@ mod tests {
         // A failure that could not be confirmed prevents a pass, whatever the other states showed.
         for other in [TrialResult::Valid, unknown()] {
             let results = vec![other, TrialResult::Unconfirmed(String::new())];
-            assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
+            assert_eq!(last_check(results, true).verdict(), Verdict::Unknown);
         }
     }
 
@@ -346,7 +314,7 @@ mod tests {
             trial(true, TrialResult::Unknown("n1 crashed: no id".to_owned())),
         ];
         let check = judge(&records, true).unwrap();
-        assert_eq!(check.verdict, Verdict::Valid);
+        assert_eq!(check.verdict(), Verdict::Valid);
         // States of the first start count neither as started nor as undecided.
         assert!(check.facts["started"] == 1 && check.facts["undecided"] == 0, "{check:?}");
         let warning = "on the files of a crash in its first start (before the creation of `id`), n1 crashed: no id; \
@@ -358,7 +326,7 @@ mod tests {
     fn a_wrong_answer_accuses_only_under_the_model_that_judged_it() {
         let verdict = |kind, has_own_model| {
             let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
-            last_check(vec![TrialResult::Invalid(failure)], has_own_model).verdict
+            last_check(vec![TrialResult::Invalid(failure)], has_own_model).verdict()
         };
         assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
         assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);

@@ -1,9 +1,9 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::failures::Finding;
 use crate::verdicts::failures::crash::last_error;
-use crate::verdicts::failures::{DistinctFailure, is_of_network};
-use crate::verdicts::{Check, CheckName, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Doubt, Subject};
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use records::event::Phase;
@@ -27,6 +27,12 @@ const UNRELATED: &str = "a fault let it stop, but may not have caused this uncau
 const RESTARTED: &str = "`restart_on` allows the exit code, but the error may be uncaught; \
     a server that gives up on purpose should exit with a code of its own, such as 3";
 
+const REMEDY: &str = "`harness logs` shows what the node did before";
+
+/// Parts of the errors of a server that cannot reach another one, in lower case.
+const NETWORK_ERRORS: [&str; 7] =
+    ["connect", "econn", "timeout", "timed out", "unreachable", "broken pipe", "brokenpipe"];
+
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
 const STORAGE_ERRORS: [&str; 14] = [
     "input/output",
@@ -47,8 +53,8 @@ const STORAGE_ERRORS: [&str; 14] = [
 
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
 /// then quotes the node's own fatal error. An exit that a fault permits is only listed, but an uncaught
-/// error that may have another cause makes the verdict unknown. If a node did not become
-/// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
+/// error that may have another cause is a doubt. A node that did not become ready after a restart is a finding too,
+/// or a doubt if a busy machine explains that.
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let Exits {
@@ -66,43 +72,39 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     doubtful.extend(left_down(facts));
     doubtful.extend((1..=facts.nodes).filter_map(|node| unfinished_loop(facts, NodeId(node))));
 
-    let was_any_ready =
-        facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. }));
-    let (verdict, message) = if let Some(message) = first_of(&headlines) {
-        (Verdict::Invalid, message)
-    } else if let Some(first) = doubtful.first() {
-        (Verdict::Unknown, first.clone())
-    } else if !was_any_ready {
-        (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
-    } else {
-        (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
-    };
-
+    let message = first_of(&headlines);
+    let message = message.unwrap_or_else(|| explained_exits(by_fault, permitted.len(), restarts));
     let mut check = Check {
         hints: Vec::from_iter(stop_hint(facts).or_else(|| restart_hint(facts))),
         warnings: Vec::from_iter(first_of(&permitted_errors)),
-        ..Check::of(CheckName::Crashes, verdict, message)
+        ..Check::passed(CheckName::Crashes, message)
+    };
+    check.set_findings(failures);
+    check.add_doubts(doubtful.into_iter().map(|text| Doubt::suspicious(text, REMEDY)));
+    if !facts.observations.iter().any(|seen| matches!(seen.what, Observed::Ready { .. })) {
+        check.add_doubt(Doubt::untested(
+            Subject::Work,
+            "nothing was recorded of the nodes",
+            REMEDY,
+        ));
     }
-    .at_nodes(first_crashed.as_slice())
-    .with_symptoms(headlines.first().cloned())
-    .fact("by_fault", by_fault)
-    .fact("permitted", permitted)
-    .with(fact::UNEXPLAINED, headlines);
 
-    if is_first_from_sanitizer {
-        check.set(fact::SANITIZER, true);
+    check.details.unexplained = headlines;
+    check.details.sanitizer = is_first_from_sanitizer;
+    if restarts > 0 {
+        check.set_figure("restarts", restarts);
     }
-    if !failures.is_empty() {
-        check.set_failures(failures);
-    }
-    if restarts > 0 { check.fact("restarts", restarts) } else { check }
+    check
+        .at_nodes(first_crashed.as_slice())
+        .figure("by_fault", by_fault)
+        .figure("permitted", permitted)
 }
 
 /// The exits of a run, grouped by what explains them. Each text describes an exit.
 #[derive(Default)]
 struct Exits {
     /// A failure for each exit that nothing explains.
-    failures: Vec<DistinctFailure>,
+    failures: Vec<Finding>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
     is_first_from_sanitizer: bool,
@@ -184,14 +186,10 @@ impl Exits {
                 _ => None,
             };
             let failure = match crash.kind {
-                CrashKind::NotReady => DistinctFailure::not_ready(),
-                _ => DistinctFailure::of_exit(crash.log, crash.signal(), code),
+                CrashKind::NotReady => Finding::not_ready(),
+                _ => Finding::of_crash(crash.log, crash.signal(), code),
             };
-            self.failures.push(DistinctFailure {
-                headline: text,
-                time: Some(crash.time),
-                ..failure
-            });
+            self.failures.push(Finding { headline: text, time: Some(crash.time), ..failure });
         }
     }
 }
@@ -352,7 +350,8 @@ fn error_words(error: &str) -> String {
 fn is_of_absent_peer(facts: &Facts<'_>, time: Nanos, error: &str) -> bool {
     let is_disturbed = facts.phase(Phase::Work).is_none_or(|work| time < work)
         || facts.injections.iter().any(|fault| fault.began <= time);
-    is_disturbed && is_of_network(&error_words(error))
+    let words = error_words(error);
+    is_disturbed && NETWORK_ERRORS.iter().any(|part| words.contains(part))
 }
 
 /// Returns whether a fault explains an uncaught error: the node's files had just been damaged, or its disk

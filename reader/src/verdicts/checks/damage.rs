@@ -4,7 +4,9 @@
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::damage::Damage;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Verdict};
+
+const REMEDY: &str = "copy the whole run folder again, and check it with a harness that is at least as new as the run";
 
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     if evidence.further.damage.is_empty() {
@@ -13,10 +15,9 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let files = Vec::from_iter(evidence.further.damage.iter().map(|damage| damage.file.as_str()));
     let problems =
         evidence.further.damage.iter().map(|damage| format!("{} {}", damage.file, damage.problem));
-    let mut check =
-        Check::of(CheckName::Records, Verdict::Unknown, Vec::from_iter(problems).join("; "));
-    check.hints.push("copy the whole run folder again, and check it with a harness that is at least as new as the run".to_owned());
-    Some(check.fact("files", files))
+    let doubt = Doubt::suspicious(Vec::from_iter(problems).join("; "), REMEDY);
+    let check = Check::doubted(CheckName::Records, doubt);
+    Some(check.figure("files", files))
 }
 
 /// Withdraws a result that depends on a damaged record.
@@ -29,9 +30,11 @@ pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
     else {
         return check;
     };
-    let message = match check.verdict {
+    let message = match check.verdict() {
         Verdict::Invalid => format!("{}; but the whole {file} might explain that", check.message),
         _ => format!("needs the whole {file}"),
     };
-    Check::new(&check.name, Verdict::Unknown, message)
+    let mut withdrawn = Check { name: check.name, ..Check::default() };
+    withdrawn.add_doubt(Doubt::suspicious(message, REMEDY));
+    withdrawn
 }

@@ -1,9 +1,9 @@
 //! The list of checks. A check reads the evidence and returns its result, or `None` if it does not apply to the run.
 //!
-//! No check sees or edits the result of another. Only two tables may change a verdict afterwards, and only to unknown:
+//! No check edits the result of another. Only two tables may turn findings into doubts afterwards:
 //! the limits of the harness in `limits`, and the damaged records in `damage`.
 //!
-//! `progress` asks the checks for each `shortfall` of a run that has not ended. Every other module holds a check.
+//! `progress` asks the checks for the doubts of a run that has not ended. Every other module holds a check.
 
 pub(crate) mod clients;
 mod corruption;
@@ -12,6 +12,7 @@ mod crash_states;
 pub(crate) mod crashes;
 mod damage;
 pub(super) mod limits;
+mod panics;
 pub(super) mod planted;
 pub(crate) mod power;
 pub(super) mod progress;
@@ -23,7 +24,6 @@ pub(crate) mod replicas;
 mod restores;
 pub(crate) mod revisions;
 pub(super) mod shards;
-pub(super) mod shortfall;
 mod spread;
 pub(crate) mod workload;
 
@@ -33,6 +33,7 @@ mod tests;
 use super::Check;
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
+use super::failures::Finding;
 use records::Observation;
 use records::plan::built_in;
 use shards::map_only_warning;
@@ -63,12 +64,14 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
 
 /// Returns the results of all checks that apply.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
-    CHECKS
-        .iter()
-        .filter_map(|check| check(evidence))
-        .map(|result| limits::qualify(result, evidence))
-        .map(|result| damage::qualify(result, evidence))
-        .collect()
+    let mut results: Vec<Check> = Vec::new();
+    for check in CHECKS {
+        let is_halted = results.iter().flat_map(|it| &it.findings).any(Finding::halts_faults);
+        let result = check(&Evidence { is_halted, ..*evidence });
+        let result = result.map(|result| limits::qualify(result, evidence));
+        results.extend(result.map(|result| damage::qualify(result, evidence)));
+    }
+    results
 }
 
 /// A single node sends no messages.
@@ -80,6 +83,7 @@ fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let mut check = evidence.further.failed_calls.add_to(crashes::crashes(&evidence.facts));
     check.hints.extend(crashes::order_hint(&evidence.facts, &plan.kinds));
+    check.add_doubts(panics::doubts(evidence));
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))
 }
 
@@ -94,7 +98,9 @@ fn power(evidence: &Evidence<'_>) -> Option<Check> {
     evidence.plan_with_clients()?;
     let reads =
         coverage::reads_across_leader_change(&evidence.watched, evidence.properties().reads);
-    Some(power::power(&evidence.watched, reads))
+    let mut check = power::power(&evidence.watched, reads, evidence.is_halted);
+    power::expect_answers(&mut check, evidence.properties().needed_answers, &evidence.facts);
+    Some(check)
 }
 
 /// Compares the replicas kind by kind, because indexes and digests mean nothing between kinds.
@@ -103,12 +109,11 @@ fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     if kinds.is_empty() {
         return replicas::replicas(&evidence.facts);
     }
-    // The worst result is returned. `max_by_key` takes the last maximum, so `rev` lets the first kind win a tie.
-    let results = kinds.iter().rev().filter_map(|profile| {
+    let results = kinds.iter().filter_map(|profile| {
         let observations = &Observation::of_kind(evidence.facts.observations, Some(&profile.kind));
         replicas::replicas(&Facts { observations, ..evidence.facts })
     });
-    results.max_by_key(|result| result.verdict)
+    results.reduce(Check::join)
 }
 
 fn restores(evidence: &Evidence<'_>) -> Option<Check> {
@@ -133,7 +138,8 @@ fn revisions(evidence: &Evidence<'_>) -> Option<Check> {
 
 fn shards(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
-    let mut check = shards::shards(evidence.further.shards.as_deref()?, plan.nodes);
+    let mut check =
+        shards::shards(evidence.further.shards.as_deref()?, plan.nodes, evidence.is_halted);
     check.warnings.extend(map_only_warning(plan));
     Some(check)
 }

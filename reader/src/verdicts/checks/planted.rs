@@ -1,6 +1,6 @@
 //! The check `planted` (`--prove`): a history that would hide most violations does not pass.
 
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Subject};
 use history::{History, Outcome};
 use serde_json::{Map, json};
 use workloads::{JudgeOptions, PlantedCounts, Workload};
@@ -16,8 +16,8 @@ const GOOD_PERCENT: u64 = 90;
 #[must_use]
 pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOptions<'_>) -> Check {
     if workload.name() == workloads::api::NAME {
-        let message = "no violations can be planted in the workload `api`; leave out `--prove`";
-        return Check::of(CheckName::Planted, Verdict::Unknown, message);
+        let text = "no violations can be planted in the workload `api`";
+        return Check::doubted(CheckName::Planted, untested(text, "leave out `--prove`"));
     }
 
     let counts = workloads::plant_violations(workload, history, options);
@@ -45,6 +45,10 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
     judge_counts(&counts, advice, (options.stop)())
 }
 
+fn untested(text: &str, remedy: &str) -> Doubt {
+    Doubt::untested(Subject::of_check(CheckName::Planted), text, remedy)
+}
+
 /// Judges the share of planted violations that were caught. `is_stopped` says that the planting was cut short.
 fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> Check {
     let planted: u64 = counts.iter().map(|count| count.planted).sum();
@@ -56,26 +60,21 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
     }
 
-    let mut check = Check::of(CheckName::Planted, Verdict::Unknown, message);
+    let mut check = Check::passed(CheckName::Planted, &message);
     let has_too_few = planted < LEAST_PLANTED;
     let is_rate_below = |percent: u64| caught * 100 < planted * percent;
     if has_too_few && !is_stopped {
-        check.message = format!(
-            "the history has places for only {planted} violations; {LEAST_PLANTED} are needed"
-        );
-        check.hints.push(
-            "record more reads of changing values: `harness run` with a longer `--time` or fewer `--keys`".to_owned(),
-        );
+        check.add_doubt(untested(
+            &format!("the history has places for only {planted} violations; {LEAST_PLANTED} are needed"),
+            "record more reads of changing values: `harness run` with a longer `--time` or fewer `--keys`",
+        ));
     } else if has_too_few || is_rate_below(LEAST_PERCENT) {
-        check.hints.push(advice);
-    } else {
-        check.verdict = Verdict::Valid;
-        if is_stopped || is_rate_below(GOOD_PERCENT) {
-            check.warnings.push(advice);
-        }
+        check.add_doubt(untested(&message, &advice));
+    } else if is_stopped || is_rate_below(GOOD_PERCENT) {
+        check.warnings.push(advice);
     }
 
-    check.fact("planted", planted).fact("caught", caught).fact("kinds", kinds)
+    check.figure("planted", planted).figure("caught", caught).figure("kinds", kinds)
 }
 
 #[cfg(test)]
@@ -94,7 +93,7 @@ mod tests {
         ] {
             let counts = [PlantedCounts { kind: "stale read", planted, caught }];
             let check = judge_counts(&counts, "advice".to_owned(), false);
-            assert_eq!((check.verdict, check.warnings.len(), check.hints.len()), expected);
+            assert_eq!((check.verdict(), check.warnings.len(), check.hints.len()), expected);
         }
     }
 }

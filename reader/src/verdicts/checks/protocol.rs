@@ -11,7 +11,7 @@
 //! may lose messages too. They are reported, because a node that never retransmits may fail other checks as a result.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Doubt, Verdict};
 use history::NodeId;
 use records::Observed;
 use records::lost_output::LostOutput;
@@ -30,25 +30,28 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
             (Verdict::Invalid, format!("{first}, and {}{more} more", count_prefix(is_complete)))
         }
         Some(first) => (Verdict::Invalid, first.clone()),
-        None if !unread.is_empty() => {
-            let who = unread.join(" and ");
-            let why = "the reader or the run was killed first";
-            (Verdict::Unknown, format!("what {who} wrote was not read to its end: {why}"))
-        }
-        None if lost.too_long > 0 => {
-            let count = lost.too_long;
-            (
-                Verdict::Unknown,
-                format!("too long to be read: {}{count} lines", count_prefix(is_complete)),
-            )
-        }
         None => (Verdict::Valid, "every line that was read was a message".to_owned()),
     };
 
-    let message = format!("{message}{}", details(&lost, is_complete));
-    let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
-    let check = check.fact("lines", quoted_lines).fact("unread", unread);
-    check.with(fact::KILLED_LIVES, lost.killed_lives).with(fact::DROPPED, lost.dropped)
+    let mut check = Check::of(CheckName::Protocol, verdict, message);
+    if !unread.is_empty() {
+        let who = unread.join(" and ");
+        let text = format!(
+            "what {who} wrote was not read to its end: the reader or the run was killed first"
+        );
+        check.add_doubt(Doubt::suspicious(text, "repeat the run"));
+    }
+    if lost.too_long > 0 {
+        let text =
+            format!("too long to be read: {}{} lines", count_prefix(is_complete), lost.too_long);
+        check.add_doubt(Doubt::suspicious(text, "let the nodes send smaller messages"));
+    }
+
+    check.message += &details(&lost, is_complete);
+    check.details.has_news = lost.killed_lives > 0 || lost.dropped > 0;
+    let check =
+        check.figure("broken", broken).figure("lines", quoted_lines).figure("unread", unread);
+    check.figure("killed_lives", lost.killed_lives).figure("dropped", lost.dropped)
 }
 
 /// What is known about the output of all nodes together.
@@ -155,7 +158,7 @@ mod tests {
             ..Facts::of(&history)
         };
         let check = protocol(&facts);
-        (check.verdict, check.message)
+        (check.verdict(), check.message)
     }
 
     #[test]

@@ -6,8 +6,9 @@
 //! the same revision. Each broken rule is an exact proof that needs no search, even if the values of every single key
 //! look correct. If no rule is broken, the history may still be invalid for other reasons.
 
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Doubt, Reason, Subject, Verdict};
 use faults::Capability;
 use records::Revision;
 use records::values::text::and_more;
@@ -32,9 +33,6 @@ pub fn revisions(revisions: &[Revision]) -> Check {
     let count = revisions.len();
     let (verdict, message) = match contradictions.first() {
         Some(first) => (Verdict::Invalid, and_more(first, found.len() - 1)),
-        None if count == 0 => {
-            (Verdict::Unknown, "no answer carried a revision, so nothing was seen".to_owned())
-        }
         None => (
             Verdict::Valid,
             format!(
@@ -48,10 +46,12 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         check = check.at_nodes(&[later.node, earlier.node]);
         check.set_moment(later.end);
     }
-    check
-        .with(fact::ANSWERS, count as u64)
-        .fact("highest", highest)
-        .fact("contradictions", contradictions)
+    if count == 0 {
+        let text = "no answer carried a revision, so nothing was seen";
+        check.add_doubt(Doubt::untested(Subject::of_check(CheckName::Revisions), text, READ_LOGS));
+    }
+    check.details.answers = Some(count as u64);
+    check.figure("highest", highest).figure("contradictions", contradictions)
 }
 
 /// Attributes the invalid checks to `bug`, a known bug of the tested version, if stale reads after a pause explain the
@@ -68,7 +68,7 @@ pub(crate) fn name_known_bug(
     }
     let names = [CheckName::Linearizable, CheckName::Isolation, CheckName::Revisions];
     let explained = |check: &&mut Check| {
-        check.verdict == Verdict::Invalid && names.iter().any(|name| check.is(*name))
+        check.verdict() == Verdict::Invalid && names.iter().any(|name| check.is(*name))
     };
     for check in checks.iter_mut().filter(explained) {
         add_known_bug(check, bug);
@@ -196,8 +196,12 @@ mod tests {
         let mut turned: Vec<Revision> = given.to_vec();
         turned.reverse();
         let check = revisions(given);
-        assert_eq!(revisions(&turned).verdict, check.verdict, "the order of lines says nothing");
-        check.verdict
+        assert_eq!(
+            revisions(&turned).verdict(),
+            check.verdict(),
+            "the order of lines says nothing"
+        );
+        check.verdict()
     }
 
     #[test]

@@ -4,8 +4,9 @@
 //! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
 //! verdict is unknown, and the check `recovery` decides whether that is a violation.
 
-use crate::verdicts::failures::DistinctFailure;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::causes::advice::READ_LOGS;
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Verdict};
 use faults::ShardMap;
 use faults::class_name;
 use history::NodeId;
@@ -15,7 +16,6 @@ use std::collections::BTreeMap;
 
 /// How many terms and digests of a group are kept for comparison.
 const KEPT: usize = 256;
-const NOT_PREPARED: &str = "no fault began while a transaction across shards was prepared, so their commit protocol was hardly tested";
 
 /// What the reports of two nodes disagree about.
 #[derive(Clone, Copy)]
@@ -26,13 +26,13 @@ enum Contradiction {
 }
 
 impl Contradiction {
-    fn failure(self, check: &Check) -> DistinctFailure {
+    fn failure(self, check: &Check) -> Finding {
         let (code, title) = match self {
             Self::Maps => ("maps", "two nodes had different maps of one version"),
             Self::Leaders => ("leaders", "a group had two leaders in one term"),
             Self::States => ("states", "replicas hold different states after the same entries"),
         };
-        DistinctFailure::of_check(check, code, title)
+        Finding::of_check(check, code, title)
     }
 }
 
@@ -115,22 +115,22 @@ fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T 
 }
 
 /// Judges the lines of `shards.jsonl`.
-pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check {
-    let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
+pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16, is_halted: bool) -> Check {
+    let doubted = |doubt| Check::doubted(CheckName::Shards, doubt);
+    let untested =
+        |text| doubted(Doubt::untested(Subject::of_check(CheckName::Shards), text, READ_LOGS));
     let mut comparison = ShardComparison::default();
     let mut has_ended = false;
     let mut unfinished_at_end = None;
-    let mut has_faults = false;
     let mut while_prepared = 0_u64;
     let mut while_in_transit = 0_u64;
 
     for ShardRecord { time, what } in records {
         if let Some((contradiction, text)) = comparison.compare(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
-            let mut check = check(Verdict::Invalid, message)
-                .with_symptoms([text.clone()])
-                .fact("differences", vec![text]);
-            check.set_failures([contradiction.failure(&check)]);
+            let mut check = Check::of(CheckName::Shards, Verdict::Invalid, message)
+                .figure("differences", vec![text]);
+            check.set_findings([contradiction.failure(&check)]);
             return check;
         }
 
@@ -140,7 +140,6 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
                 unfinished_at_end = unfinished.as_deref();
             }
             ShardEvent::Fault { prepared, in_transit, .. } => {
-                has_faults = true;
                 while_prepared += u64::from(*prepared > 0);
                 while_in_transit += u64::from(*in_transit);
             }
@@ -155,12 +154,12 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let elections = later_terms.sum();
     let agreements = comparison.agreements;
 
-    let mut check = if !has_ended {
-        check(Verdict::Unknown, "the run ended before the shards were compared".to_owned())
+    let check = if !has_ended {
+        untested("the run ended before the shards were compared")
     } else if let Some(what) = unfinished_at_end {
-        check(Verdict::Unknown, format!("{what} within the recovery limit"))
+        doubted(Doubt::of_outage(is_halted, format!("{what} within the recovery limit"), READ_LOGS))
     } else if agreements == 0 && nodes > 1 {
-        check(Verdict::Unknown, "no two replicas could be compared at the same index".to_owned())
+        untested("no two replicas could be compared at the same index")
     } else {
         let counts = [
             count(groups.len() as u64, "group"),
@@ -169,19 +168,16 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
             count(agreements, "equal digest"),
             count(while_prepared, "fault") + " between prepare and commit",
         ];
-        check(Verdict::Valid, counts.join(" · "))
+        Check::passed(CheckName::Shards, counts.join(" · "))
     };
-    if has_faults && while_prepared == 0 {
-        check.warnings.push(NOT_PREPARED.to_owned());
-    }
 
     check
-        .fact("groups", groups.len())
-        .fact("handovers", handovers)
-        .fact("later_elections", elections)
-        .fact("equal_digests", agreements)
-        .fact("faults_while_prepared", while_prepared)
-        .fact("faults_while_in_transit", while_in_transit)
+        .figure("groups", groups.len())
+        .figure("handovers", handovers)
+        .figure("later_elections", elections)
+        .figure("equal_digests", agreements)
+        .figure("faults_while_prepared", while_prepared)
+        .figure("faults_while_in_transit", while_in_transit)
 }
 
 /// Returns a warning about the parts of a run that never reach a shard.
@@ -212,7 +208,7 @@ mod tests {
 
     fn judged(events: &[ShardEvent]) -> String {
         let check = shards(&timed([&split(), events].concat()), 3);
-        format!("{}: {}", check.verdict, check.message)
+        format!("{}: {}", check.verdict(), check.message)
     }
 
     #[test]
@@ -266,6 +262,6 @@ mod tests {
             is_stuck: false,
         };
         assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
-        assert_eq!(shards(&[], 3).verdict, Verdict::Unknown);
+        assert_eq!(shards(&[], 3).verdict(), Verdict::Unknown);
     }
 }

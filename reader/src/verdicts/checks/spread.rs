@@ -6,7 +6,7 @@
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{completed, ok_operations};
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName};
 use history::{Nanos, NodeId, Operation, Outcome};
 use records::values::text::duration;
 use serde_json::{Value, json};
@@ -25,9 +25,9 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
 
     let per_operation = messages as f64 / history.operations.len() as f64;
     let text = format!("{per_operation:.2} between nodes per operation");
-    let mut check = Check::of(CheckName::Messages, Verdict::Valid, text)
-        .fact("messages", messages)
-        .fact("messages_per_operation", per_operation);
+    let mut check = Check::passed(CheckName::Messages, text)
+        .figure("messages", messages)
+        .figure("messages_per_operation", per_operation);
     if !SPREADING.contains(&history.header.workload.as_str()) {
         return Some(check);
     }
@@ -45,14 +45,14 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
         );
         let millis = |nanos: u64| nanos as f64 / 1e6;
         let figures = json!({"median": millis(median), "p99": millis(p99), "max": millis(max)});
-        check = check.fact("stable_latency_ms", figures);
+        check = check.figure("stable_latency_ms", figures);
     }
 
     if unstable > 0 {
         let were = if unstable == 1 { "value was" } else { "values were" };
         check.message += &format!(" · {unstable} {were} not seen on every node");
     }
-    Some(check.fact("stable_values", latencies.len()).fact("unstable_values", unstable))
+    Some(check.figure("stable_values", latencies.len()).figure("unstable_values", unstable))
 }
 
 /// What the reads have shown of an element. Reads are numbered from the last invocation backwards.

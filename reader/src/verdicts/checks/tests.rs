@@ -121,7 +121,7 @@ const SERVED: [(&str, u16, u64, u64, Kind); 6] = [
 fn only_an_unexplained_exit_is_a_crash() {
     let empty = history(&[]);
     let judge = |observations: &[Observation]| crashes(&facts(&empty, &[], observations, &[]));
-    assert_eq!(judge(&[]).verdict, Verdict::Unknown, "nothing was recorded of the nodes");
+    assert_eq!(judge(&[]).verdict(), Verdict::Unknown, "nothing was recorded of the nodes");
     let ready = seen(0, Observed::Ready { node: NodeId(2) });
     for (cause, expected) in [
         (ExitCause::Fault, Verdict::Valid),
@@ -130,13 +130,13 @@ fn only_an_unexplained_exit_is_a_crash() {
         (ExitCause::Unexplained, Verdict::Invalid),
     ] {
         let check = judge(&[ready.clone(), seen(3, exit(cause.clone()))]);
-        assert_eq!(check.verdict, expected, "{cause:?}");
+        assert_eq!(check.verdict(), expected, "{cause:?}");
     }
 
     // A starved machine excuses a slow start only if it was starved at about that time.
     for (at, expected) in [(10, Verdict::Unknown), (2, Verdict::Invalid)] {
         let check = judge(&[ready.clone(), seen(12, exit(ExitCause::NotReady)), starved(at)]);
-        assert_eq!(check.verdict, expected, "starved at {at} s");
+        assert_eq!(check.verdict(), expected, "starved at {at} s");
     }
 
     let check = judge(&[ready, seen(3, exit(ExitCause::Unexplained))]);
@@ -174,7 +174,7 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
             ..kill(5, Some(10), None)
         }];
         let check = crashes(&facts(&history(&[]), &faults, &observations, &[]));
-        assert_eq!(check.verdict, expected, "{class}: {}", check.message);
+        assert_eq!(check.verdict(), expected, "{class}: {}", check.message);
     }
 }
 
@@ -185,7 +185,7 @@ fn a_node_that_stays_behind_has_not_recovered() {
     let behind = seen(45, Observed::Behind { node: NodeId(2), index: 7, target: 9 });
     let observations =
         [seen(14, Observed::Phase { phase: Phase::FinalReads }), behind, starved(45)];
-    let judge = |count| recovery(&facts(&served, &faults, &observations[..count], &[])).verdict;
+    let judge = |count| recovery(&facts(&served, &faults, &observations[..count], &[])).verdict();
     assert_eq!([1, 2, 3].map(judge), [Verdict::Valid, Verdict::Invalid, Verdict::Unknown]);
     let message = recovery(&facts(&served, &faults, &observations[..2], &[])).message;
     assert!(message.contains("others had reached at least 9 by 45.0 s"), "{message}");
@@ -200,7 +200,7 @@ fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
     let judge = |other_end, (cause, why)| {
         let change = Injection { cause: Some(cause), ..kill(4, None, Some(why)) };
         let faults = [change, kill(5, other_end, None)];
-        recovery(&facts(&served, &faults, &[], &[])).verdict
+        recovery(&facts(&served, &faults, &[], &[])).verdict()
     };
     let stuck = (Cause::MembersUnchanged, "its data could not be removed");
     assert_eq!(judge(Some(10), stuck), Verdict::Invalid);
@@ -222,7 +222,7 @@ fn watches_alone_are_no_recovery() {
         ]);
         history.header.workload = "watch".to_owned();
         let facts = Facts { functions: &["write", "watch"], ..facts(&history, &faults, &end, &[]) };
-        assert_eq!(recovery(&facts).verdict, expected);
+        assert_eq!(recovery(&facts).verdict(), expected);
     }
 }
 
@@ -238,7 +238,10 @@ fn the_reads_of_a_users_workload_do_not_count_as_writes() {
     let facts = Facts { functions: &["put", "get"], ..facts(&history, &faults, &end, &[]) };
     let mut properties = workloads::Properties::DEFAULT;
     properties.reads = &["get"];
-    assert_ne!(super::recovery::recovery_of(&facts, &properties, &[], &[]).verdict, Verdict::Valid);
+    assert_ne!(
+        super::recovery::recovery_of(&facts, &properties, &[], &[]).verdict(),
+        Verdict::Valid
+    );
 }
 
 #[test]
@@ -246,7 +249,7 @@ fn recovery_wants_a_write_and_a_read_through_every_live_node() {
     let faults = [kill(5, Some(10), None)];
     let late = seen(60, Observed::Note { text: "end".to_owned() });
     let judge = |operations: &[_], observations: &[Observation]| {
-        recovery(&facts(&history(operations), &faults, observations, &[])).verdict
+        recovery(&facts(&history(operations), &faults, observations, &[])).verdict()
     };
     let end = std::slice::from_ref(&late);
     assert_eq!(judge(&SERVED, end), Verdict::Valid);
@@ -271,7 +274,7 @@ fn recovery_wants_no_more_than_the_workload_has() {
     let judge = |functions: &[&'static str], kind| {
         let operations = [("generate", 1, 11, 12, Kind::Ok), ("generate", 2, 11, 12, kind)];
         let history = history(&operations);
-        recovery(&Facts { functions, ..facts(&history, &faults, &late, &[]) }).verdict
+        recovery(&Facts { functions, ..facts(&history, &faults, &late, &[]) }).verdict()
     };
     assert_eq!(judge(&["generate"], Kind::Ok), Verdict::Valid);
     assert_eq!(judge(&["generate"], Kind::Info), Verdict::Invalid);
@@ -292,11 +295,11 @@ fn what_nobody_asked_for_is_not_late() {
     // The write through n2 is first tried at 55 s, and takes 2 s.
     (seldom[5].2, seldom[5].3) = (55, 57);
     let check = judge(&seldom);
-    assert_eq!((check.verdict, check.facts["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
+    assert_eq!((check.verdict(), check.facts["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
 
     // Leave out the last operation, which is the write through n2.
     let check = judge(&SERVED[..5]);
-    assert_eq!(check.verdict, Verdict::Unknown);
+    assert_eq!(check.verdict(), Verdict::Unknown);
     assert_eq!(check.message, "no write through n2 was tried after the last heal");
 }
 
@@ -307,24 +310,24 @@ fn recovery_past_the_limit_is_missed() {
     let faults = [kill(5, Some(10), None)];
     let history = history(&slow);
     let check = recovery(&facts(&history, &faults, &[], &[]));
-    assert_eq!(check.verdict, Verdict::Invalid);
+    assert_eq!(check.verdict(), Verdict::Invalid);
     let late = "no read through n2 (the first took 31.0 s) within";
     assert!(check.message.starts_with(late), "{}", check.message);
     let observations = [];
     let unclaimed =
         Facts { recovery_claimed: false, ..facts(&history, &faults, &observations, &[]) };
     let check = recovery(&unclaimed);
-    assert_eq!(check.verdict, Verdict::Unknown, "who claims no limit breaks none");
+    assert_eq!(check.verdict(), Verdict::Unknown, "who claims no limit breaks none");
     assert!(check.message.ends_with("but the system claims no limit"), "{}", check.message);
 }
 
 #[test]
 fn recovery_without_faults_and_with_unhealed_ones() {
     let history = history(&SERVED);
-    assert_eq!(recovery(&facts(&history, &[], &[], &[])).verdict, Verdict::Valid);
+    assert_eq!(recovery(&facts(&history, &[], &[], &[])).verdict(), Verdict::Valid);
     let unhealed = [kill(5, Some(10), None), kill(8, None, None)];
     let check = recovery(&facts(&history, &unhealed, &[], &[]));
-    assert_eq!(check.verdict, Verdict::Unknown);
+    assert_eq!(check.verdict(), Verdict::Unknown);
     assert_eq!(check.message, "kill n2 at 8.0 s was never healed");
 }
 
@@ -334,11 +337,14 @@ fn coverage_counts_only_what_bit() {
     let wanted = ["kill".to_owned()];
     let judge =
         |history: &History, faults: &[Injection]| coverage(&facts(history, faults, &[], &wanted)).0;
-    assert_eq!(judge(&served, &[kill(5, Some(10), None)]).verdict, Verdict::Valid);
+    assert_eq!(judge(&served, &[kill(5, Some(10), None)]).verdict(), Verdict::Valid);
     let never = judge(&served, &[]);
-    assert_eq!((never.verdict, never.message.as_str()), (Verdict::Unknown, "no kill was injected"));
+    assert_eq!(
+        (never.verdict(), never.message.as_str()),
+        (Verdict::Unknown, "no kill was injected")
+    );
     let blunt = judge(&served, &[kill(5, Some(10), Some("pid was gone already"))]);
-    assert_eq!(blunt.verdict, Verdict::Unknown);
+    assert_eq!(blunt.verdict(), Verdict::Unknown);
     assert_eq!(blunt.message, "no kill had an effect (pid was gone already)");
     let quiet = judge(&history(&SERVED[2..]), &[kill(5, Some(9), None)]);
     assert_eq!(quiet.message, "no operation succeeded during a fault");
@@ -365,7 +371,7 @@ fn a_run_that_was_cut_short_is_not_covered() {
         let phases: Vec<_> =
             phases.iter().map(|(at, phase)| seen(*at, Observed::Phase { phase: *phase })).collect();
         let check = coverage(&facts(&served, &[], &phases, &[])).0;
-        (check.verdict, check.message)
+        (check.verdict(), check.message)
     };
     let work = (1, Phase::Work);
     let reads = (11, Phase::FinalReads);
@@ -384,7 +390,7 @@ fn a_run_that_was_cut_short_is_not_covered() {
     let mut unread = history(&[&SERVED[..], &[("read", 1, 15, 16, Kind::Info)]].concat());
     let phases = [work, reads, stop].map(|(at, phase)| seen(at, Observed::Phase { phase }));
     assert_eq!(
-        coverage(&facts(&unread, &[], &phases, &[])).0.verdict,
+        coverage(&facts(&unread, &[], &phases, &[])).0.verdict(),
         Verdict::Valid,
         "another final read of the same key was answered"
     );
@@ -435,7 +441,7 @@ fn changes_of_leader_are_counted_once() {
     ];
 
     let (check, coverage) = coverage(&facts(&served, &[], &observations, &[]));
-    assert_eq!(check.verdict, Verdict::Valid);
+    assert_eq!(check.verdict(), Verdict::Valid);
     assert_eq!(
         coverage.leader_changes, 2,
         "the leader changes at 6 s and at 12 s; an old term and a second term of n2 do not count"
@@ -449,20 +455,21 @@ fn changes_of_leader_are_counted_once() {
 #[test]
 fn faults_before_the_first_success_test_nothing() {
     let history = history(&[("write", 1, 11, 12, Kind::Ok), ("read", 1, 21, 22, Kind::Ok)]);
-    let judge =
-        |start| power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0).verdict;
+    let judge = |start| {
+        power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0).verdict()
+    };
     assert_eq!([judge(5), judge(15)], [Verdict::Unknown, Verdict::Valid]);
 }
 
 #[test]
 fn power_wants_every_function_to_succeed_once() {
     let judge = |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), 0);
-    assert_eq!(judge(&SERVED).verdict, Verdict::Valid);
+    assert_eq!(judge(&SERVED).verdict(), Verdict::Valid);
     let failed = judge(&[("read", 1, 1, 2, Kind::Ok), ("write", 1, 1, 2, Kind::Info)]);
-    assert_eq!(failed.verdict, Verdict::Unknown);
+    assert_eq!(failed.verdict(), Verdict::Unknown);
     assert_eq!(failed.message, "no write ever succeeded");
-    assert_eq!(judge(&[("read", 1, 1, 2, Kind::Fail)]).verdict, Verdict::Unknown);
-    assert_eq!(judge(&[]).verdict, Verdict::Unknown);
+    assert_eq!(judge(&[("read", 1, 1, 2, Kind::Fail)]).verdict(), Verdict::Unknown);
+    assert_eq!(judge(&[]).verdict(), Verdict::Unknown);
 }
 
 #[test]
@@ -478,10 +485,10 @@ fn a_system_without_compare_and_set_is_not_weak() {
         power(&facts(&history, &[], &[], &[]), 0)
     };
     let check = judge(Some("unsupported"));
-    assert_eq!(check.verdict, Verdict::Valid);
+    assert_eq!(check.verdict(), Verdict::Valid);
     assert!(check.message.ends_with("no cas here"), "{check:?}");
     assert_eq!(check.facts["unsupported"], json!(["cas"]));
-    assert_eq!(judge(Some("overloaded")).verdict, Verdict::Unknown);
+    assert_eq!(judge(Some("overloaded")).verdict(), Verdict::Unknown);
     assert_eq!(judge(None).message, "no cas ever succeeded");
 }
 
@@ -497,7 +504,7 @@ fn an_answer_without_a_meaning_never_passes() {
         let last = history.operations.last_mut().unwrap();
         last.outcome = Outcome::Info { index: None, time: None, error: Some(code.into()) };
         let facts = Facts { own_clients, ..facts(&history, &[], &[], &[]) };
-        assert_eq!(power(&facts, 0).verdict, expected, "{code}");
+        assert_eq!(power(&facts, 0).verdict(), expected, "{code}");
     }
 }
 
@@ -543,7 +550,7 @@ fn a_node_must_answer_but_may_refuse() {
             }
         }
         let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0);
-        (check.verdict != Verdict::Valid).then_some(check.message)
+        (check.verdict() != Verdict::Valid).then_some(check.message)
     };
 
     let judge = |kinds, why| judge_with(kinds, why, true);
@@ -635,7 +642,7 @@ fn a_run_that_stops_while_a_node_keeps_exiting_is_unknown() {
             observations.extend([seen(at, ended), ready(at)]);
         }
         observations.push(seen(stop, Observed::Phase { phase: Phase::Stop }));
-        crashes(&facts(&empty, &[], &observations, &[])).verdict
+        crashes(&facts(&empty, &[], &observations, &[])).verdict()
     };
     assert_eq!(judge(&[2, 4], 6), Verdict::Unknown);
     assert_eq!([judge(&[2, 4], 9), judge(&[2, 4, 9], 10), judge(&[4], 5)], [Verdict::Valid; 3]);

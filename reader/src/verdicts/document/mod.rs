@@ -1,43 +1,41 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
+//!
+//! Read `check` and `doubt` first. `details` has what only the output needs, and `publish` writes the JSON.
 
+mod check;
 mod codes;
-pub(crate) mod fact;
+mod details;
+mod doubt;
+mod publish;
 
+pub use check::Check;
 pub(crate) use codes::RaftRule;
 pub use codes::{CheckName, Reason};
+pub(crate) use details::{
+    ClassCounts, Details, Durability, Exchange, Exhibit, LevelResult, Remark,
+};
+pub(crate) use doubt::short_hash;
+pub use doubt::{Doubt, Subject, Turn};
 
-use super::failures::{DistinctFailure, failures_of, with_ids};
-use fact::{FactKey, OTHER_FAILURES, SYMPTOM};
+use super::failures::Finding;
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-use std::collections::BTreeMap;
-
-/// The fact of a check that has the time of each of its violations, if they have no operations.
-const MOMENTS: FactKey<Vec<Nanos>> = FactKey::new("moments");
-/// The fact of a check that has the code of its [`Reason`].
-const REASON: FactKey<String> = FactKey::new("reason");
-/// The fact of a check that has the positions of the warnings that only say that the run was short.
-const TIME_WARNINGS: FactKey<Vec<usize>> = FactKey::new("time_warnings");
-/// The warnings that may explain a failure, of a check that judges the test.
-const CAUSE_WARNINGS: FactKey<Vec<String>> = FactKey::new("cause_warnings");
-/// The fact of a check that has the nodes of its first failure, if that has no operations.
-const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The result of judging a run or history.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct VerdictDocument {
     /// The format version of this document, 1.
     pub format: u32,
     /// The worst of the checks.
     pub verdict: Verdict,
     /// Whether the run is still in progress, or its harness was killed before the verdict.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub provisional: bool,
-    /// The distinct failures of all checks, the gravest first. An invalid run has at least one.
-    #[serde(default, serialize_with = "with_ids")]
-    pub failures: Vec<DistinctFailure>,
+    /// The first finding of each distinct failure, the gravest first. An invalid run has at least one.
+    #[serde(default)]
+    pub failures: Vec<Finding>,
     /// All checks, starting with the workload's.
     pub checks: Vec<Check>,
     /// The outcomes of operations, by function.
@@ -75,24 +73,40 @@ impl VerdictDocument {
 
     /// Returns the final document with these checks, and without figures.
     pub fn of(run: &str, checks: Vec<Check>) -> Self {
-        Self {
-            verdict: Self::worst(&checks),
-            provisional: false,
-            failures: failures_of(&checks),
-            checks,
-            ..Self::provisional(run)
+        let mut document = Self { provisional: false, checks, ..Self::provisional(run) };
+        document.sum_up();
+        document
+    }
+
+    /// Derives the verdict and the failures from the checks. Call this after changing a check.
+    pub fn sum_up(&mut self) {
+        self.checks.iter_mut().for_each(Check::complete_findings);
+        self.verdict = self.checks.iter().map(Check::verdict).max().unwrap_or(Verdict::Unknown);
+        self.failures = super::failures::failures_of(&self.checks);
+    }
+
+    pub fn doubts(&self) -> impl Iterator<Item = &Doubt> {
+        self.checks.iter().flat_map(|check| &check.doubts)
+    }
+
+    /// Returns what the run has tested, and so can make up for in other runs.
+    pub fn tested(&self) -> BTreeSet<Subject> {
+        let untested = BTreeSet::from_iter(self.doubts().filter_map(Doubt::subject));
+        if untested.contains(&Subject::Work) || !self.is_final() {
+            return BTreeSet::new();
         }
+        let mut tested = BTreeSet::from([Subject::Work]);
+        for check in &self.checks {
+            tested.extend(check.tested.iter().cloned());
+            tested.insert(Subject::Check(check.name.clone()));
+        }
+        tested.retain(|subject| !untested.contains(subject));
+        tested
     }
 
     /// Returns whether this verdict is never overwritten. That of a run that failed is not final.
     pub(super) fn is_final(&self) -> bool {
         !self.provisional && self.verdict != Verdict::Error
-    }
-
-    /// Returns the worst verdict of the checks, or unknown if there are no checks.
-    #[must_use]
-    pub fn worst(checks: &[Check]) -> Verdict {
-        checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown)
     }
 
     /// Returns the violations of all checks, in the order in which they should be shown.
@@ -110,184 +124,6 @@ impl VerdictDocument {
             total.info += count.info;
         }
         total
-    }
-}
-
-/// The result of one check.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Check {
-    /// The name: `linearizable`, `crashes`, `recovery`, `coverage`, `power`, …
-    pub name: String,
-    /// The verdict of this check.
-    pub verdict: Verdict,
-    /// The reason in one line.
-    pub message: String,
-    /// Reasons why a valid verdict is weaker than it looks.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-    /// Suggestions for the user, each a sentence that names a flag.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hints: Vec<String>,
-    /// Keys that the search could not decide.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unknown: Vec<UnknownKey>,
-    /// The violations, each with its counterexample.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub violations: Vec<Violation>,
-    /// Further facts about this check.
-    #[serde(flatten)]
-    pub facts: Map<String, Value>,
-}
-
-impl Check {
-    /// Returns the model that the check `linearizable` has judged in place of linearizability.
-    pub(crate) fn weaker_promise(&self) -> Option<&str> {
-        if self.is(CheckName::Linearizable) { self.get_str(fact::PROMISE) } else { None }
-    }
-
-    /// Creates a check without warnings, hints, violations or facts.
-    #[must_use]
-    pub fn new(name: &str, verdict: Verdict, message: impl Into<String>) -> Self {
-        Self {
-            name: name.to_owned(),
-            verdict,
-            message: message.into(),
-            warnings: Vec::new(),
-            hints: Vec::new(),
-            unknown: Vec::new(),
-            violations: Vec::new(),
-            facts: Map::new(),
-        }
-    }
-
-    /// Adds a fact.
-    #[must_use]
-    pub fn fact(mut self, name: &str, value: impl Into<Value>) -> Self {
-        self.facts.insert(name.to_owned(), value.into());
-        self
-    }
-
-    /// Like [`Self::new`], for a check that the harness knows.
-    pub fn of(name: CheckName, verdict: Verdict, message: impl Into<String>) -> Self {
-        Self::new(&name.code(), verdict, message)
-    }
-
-    /// Returns the name, if the harness knows it.
-    pub(crate) fn known_name(&self) -> Option<CheckName> {
-        CheckName::from_code(&self.name)
-    }
-
-    pub fn is(&self, name: CheckName) -> bool {
-        self.known_name() == Some(name)
-    }
-
-    /// Replaces the reason.
-    pub fn set_reason(&mut self, reason: Option<Reason>) {
-        if let Some(reason) = reason {
-            self.set(REASON, reason.code());
-        } else {
-            self.remove(REASON);
-        }
-    }
-
-    /// Returns the code of the reason, which a later version may have written.
-    pub fn code(&self) -> Option<&str> {
-        self.get_str(REASON)
-    }
-
-    pub fn reason(&self) -> Option<Reason> {
-        Reason::from_code(self.code()?)
-    }
-
-    /// Records the nodes at which the first failure showed, if the check is invalid.
-    pub(crate) fn at_nodes(self, nodes: &[NodeId]) -> Self {
-        if self.verdict == Verdict::Invalid { self.with(NODES, nodes.to_vec()) } else { self }
-    }
-
-    /// Returns the nodes of the first failure. If the check has recorded none, they are those that its message names.
-    pub(crate) fn failed_nodes(&self) -> Vec<NodeId> {
-        self.get(NODES).unwrap_or_else(|| named_nodes(&self.message))
-    }
-
-    /// Records each different symptom, starting with that of the first failure.
-    pub(crate) fn with_symptoms(mut self, symptoms: impl IntoIterator<Item = String>) -> Self {
-        symptoms.into_iter().for_each(|symptom| self.add_distinct(SYMPTOM, symptom));
-        self
-    }
-
-    /// Returns what the first failure was. If the check has recorded no symptom, that is the start of its message.
-    pub(crate) fn symptom(&self) -> &str {
-        let first_clause = || self.message.split([':', ';']).next().unwrap_or_default();
-        self.get_str(SYMPTOM).unwrap_or_else(first_clause)
-    }
-
-    /// Sets the reason, or records it as that of another failure if the check has one already.
-    pub(crate) fn add_reason(&mut self, reason: Reason) {
-        self.add_distinct(REASON, reason.code());
-    }
-
-    /// Stores the first failure under `key`, and each different one under [`OTHER_FAILURES`].
-    fn add_distinct(&mut self, key: FactKey<String>, failure: String) {
-        let Some(first) = self.get_str(key) else { return self.set(key, failure) };
-        if first != failure && !self.get(OTHER_FAILURES).unwrap_or_default().contains(&failure) {
-            self.push(OTHER_FAILURES, failure);
-        }
-    }
-
-    /// Adds a warning that only says that the run was short.
-    pub(crate) fn warn_of_time(&mut self, warning: String) {
-        self.push(TIME_WARNINGS, self.warnings.len());
-        self.warnings.push(warning);
-    }
-
-    /// Adds a warning that may explain a failure, although the check judges only the test.
-    pub(crate) fn warn_of_cause(&mut self, warning: String) {
-        self.push(CAUSE_WARNINGS, warning.clone());
-        self.warnings.push(warning);
-    }
-
-    /// Returns the warnings that come from [`Self::warn_of_cause`].
-    pub(crate) fn cause_warnings(&self) -> Vec<String> {
-        self.get(CAUSE_WARNINGS).unwrap_or_default()
-    }
-
-    /// Returns the warnings that do not come from [`Self::warn_of_time`].
-    pub(crate) fn other_warnings(&self) -> impl Iterator<Item = &String> {
-        let of_time = self.get(TIME_WARNINGS).unwrap_or_default();
-        let is_other = move |at: &usize| !of_time.contains(at);
-        (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
-    }
-
-    /// Adds the warnings and facts of a part of this check.
-    pub(super) fn absorb(&mut self, mut part: Self) {
-        for position in part.get(TIME_WARNINGS).unwrap_or_default() {
-            self.push(TIME_WARNINGS, self.warnings.len() + position);
-        }
-        part.remove(TIME_WARNINGS);
-        self.warnings.append(&mut part.warnings);
-        self.facts.append(&mut part.facts);
-    }
-
-    /// Removes the warnings that come from [`Self::warn_of_time`].
-    pub(crate) fn drop_time_warnings(&mut self) {
-        self.warnings = self.other_warnings().cloned().collect();
-        self.remove(TIME_WARNINGS);
-    }
-
-    /// Adds a violation that has no operations, but happened at `time`. A check has only such violations, or none.
-    pub(crate) fn add_violation_at(&mut self, time: Nanos, violation: Violation) {
-        self.violations.push(violation);
-        self.set_moment(time);
-    }
-
-    /// Records the time of the next failure without operations.
-    pub(crate) fn set_moment(&mut self, time: Nanos) {
-        self.push(MOMENTS, time);
-    }
-
-    /// Returns when a violation without operations happened.
-    pub fn moment(&self, violation: usize) -> Option<Nanos> {
-        self.get(MOMENTS)?.get(violation).copied()
     }
 }
 

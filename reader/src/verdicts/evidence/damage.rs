@@ -28,7 +28,7 @@ impl Damage {
     pub(crate) fn may_change(&self, check: &Check) -> bool {
         let is_any = |names: &[CheckName]| names.iter().any(|name| check.is(*name));
         let is_proved =
-            check.verdict == Verdict::Invalid && self.is_located && is_any(&PROVED_BY_LINES);
+            check.verdict() == Verdict::Invalid && self.is_located && is_any(&PROVED_BY_LINES);
         match self.dependents {
             Dependents::All => true,
             Dependents::Only(names) => is_any(names) && !is_proved,

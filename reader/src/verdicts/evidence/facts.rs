@@ -6,6 +6,7 @@ use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
 use records::{Observation, Observed};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::{ModelEffects, Properties, Workload};
 
@@ -190,6 +191,19 @@ impl<'a> Facts<'a> {
             Observed::Phase { phase } if phase == wanted => Some(observation.time),
             _ => None,
         })
+    }
+
+    /// Returns the nodes that have crashed, and were not ready again.
+    pub(crate) fn crashed_nodes(&self) -> BTreeSet<NodeId> {
+        let mut down = BTreeSet::new();
+        for seen in self.observations {
+            if let Some(crash) = seen.crash() {
+                down.insert(crash.node);
+            } else if let Observed::Ready { node } = seen.what {
+                down.remove(&node);
+            }
+        }
+        down
     }
 
     /// Returns whether this is a run that ended before its work began.

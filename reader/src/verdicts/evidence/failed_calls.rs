@@ -71,7 +71,7 @@ impl FailedCalls {
             return check;
         }
         check.warnings.extend(self.0.iter().filter_map(FailedMethod::warning).take(WARNING_LIMIT));
-        check.fact("failed_calls", serde_json::json!(self.0))
+        check.figure("failed_calls", serde_json::json!(self.0))
     }
 }
 

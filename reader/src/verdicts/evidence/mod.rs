@@ -45,6 +45,8 @@ pub(crate) struct Evidence<'a> {
     /// `None` if the system has no revisions.
     pub(crate) revisions: Option<&'a [Revision]>,
     pub(crate) further: &'a FurtherRecords,
+    /// Whether an earlier check has found a crash or a stall, which explains why little succeeded afterwards.
+    pub(crate) is_halted: bool,
 }
 
 /// The records that only the checks read. The default is a run without any of them.
@@ -84,6 +86,7 @@ impl<'a> Evidence<'a> {
             statements: &[],
             revisions: None,
             further: &NO_RECORDS,
+            is_halted: false,
         }
     }
 

@@ -1,7 +1,6 @@
 //! Prepares the checks of a verdict for a reader. `verdict.json` keeps them as they are.
 
-use super::ORIGIN;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Doubt, Reason, Verdict};
 
 /// The checks as the terminal and the report list them.
 pub(crate) struct ShownChecks {
@@ -20,9 +19,9 @@ impl ShownChecks {
         let cause = why_cut_short(checks);
         let mut skipped_names = Vec::new();
         for check in checks {
-            let is_skipped =
-                cause.is_some() && check.verdict == Verdict::Unknown && needs_the_end(check);
-            if !is_skipped {
+            let is_only_untested = check.verdict() == Verdict::Unknown
+                && check.doubts.iter().all(|doubt| doubt.subject().is_some());
+            if cause.is_none() || !is_only_untested {
                 shown.rows.push(row(check));
                 continue;
             }
@@ -30,7 +29,7 @@ impl ShownChecks {
             skipped_names.push(check.title());
             // The warnings of `power` only explain its verdict.
             if !check.is(CheckName::Power) {
-                shown.warnings.extend(check.other_warnings().cloned());
+                shown.warnings.extend_from_slice(&check.warnings);
             }
         }
 
@@ -43,13 +42,6 @@ impl ShownChecks {
         shown
     }
 
-    /// Drops the warnings that only ask for a longer run.
-    pub(crate) fn drop_warnings_of_time(&mut self) {
-        for check in &mut self.rows {
-            check.warnings = check.other_warnings().cloned().collect();
-        }
-    }
-
     /// Returns the warnings of all checks.
     pub(crate) fn all_warnings(&self) -> impl Iterator<Item = &String> {
         self.rows.iter().flat_map(|check| &check.warnings).chain(&self.warnings)
@@ -59,11 +51,19 @@ impl ShownChecks {
 impl Check {
     /// Returns the message, or a shorter text if exhibits show the details.
     pub(crate) fn headline(&self) -> &str {
-        self.get_str(fact::HEADLINE).unwrap_or(&self.message)
+        self.details.headline.as_deref().unwrap_or(&self.message)
     }
 
     pub(crate) fn set_headline(&mut self, headline: String) {
-        self.set(fact::HEADLINE, headline);
+        self.details.headline = Some(headline);
+    }
+
+    /// Returns the doubts that the message does not state, each text once.
+    pub(crate) fn further_doubts(&self) -> Vec<&Doubt> {
+        let mut doubts = Vec::from_iter(&self.doubts);
+        doubts.retain(|doubt| !self.message.contains(&doubt.text));
+        doubts.dedup_by_key(|doubt| &doubt.text);
+        doubts
     }
 
     /// Returns the name that the terminal and the report show. Programs find the check by `name`.
@@ -81,7 +81,7 @@ impl Check {
 
 /// Says why a failed run did not reach its regular end. Returns `None` if it did, or if nothing failed.
 fn why_cut_short(checks: &[Check]) -> Option<&'static str> {
-    let failed = || checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let failed = || checks.iter().filter(|check| check.verdict() == Verdict::Invalid);
     if failed().any(|check| check.is(CheckName::Recovery)) {
         return Some("the system was stuck");
     }
@@ -90,31 +90,19 @@ fn why_cut_short(checks: &[Check]) -> Option<&'static str> {
     (has_failed && has_ended_early).then_some("the run ended early")
 }
 
-/// Returns whether an early end explains why a check is unknown.
-fn needs_the_end(check: &Check) -> bool {
-    use CheckName::{Assertions, Coverage, Power, Recovery, Restores, Shards};
-    match check.known_name() {
-        Some(Recovery | Coverage | Restores | Shards) => true,
-        Some(Power) => check.reason() != Some(Reason::UnmatchedAnswers),
-        // Unless some were not read, the assertions are unknown because one was never seen.
-        Some(Assertions) => check.get(fact::UNREAD).is_some_and(|gaps| gaps.is_empty()),
-        _ => false,
-    }
-}
-
 /// Returns a copy of a check for display: with its headline, and without its violations.
 fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));
     // `note_last_strike` has put a warning first in such a check. It is skipped, because the origin names the faults.
-    let has_strike =
-        check.violations.is_empty() && check.has(fact::LAST_STRIKE) && check.has(ORIGIN);
+    let has_strike = check.violations.is_empty()
+        && check.details.last_strike.is_some()
+        && check.details.origin.is_some();
     Check {
+        message: check.headline().to_owned() + &staleness,
         warnings: check.warnings.iter().skip(usize::from(has_strike)).cloned().collect(),
-        hints: check.hints.clone(),
-        unknown: check.unknown.clone(),
-        facts: check.facts.clone(),
-        ..Check::new(&check.name, check.verdict, check.headline().to_owned() + &staleness)
+        violations: Vec::new(),
+        ..check.clone()
     }
 }
 

@@ -2,15 +2,11 @@
 
 use super::{EXPLAINED, Origin, Window, effects, needed_rows};
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, OperationRow};
 use history::Nanos;
 
-/// The fact of a check that has the [`FaultBar`]s of each explained violation.
-pub(in crate::verdicts) const FAULT_BARS: FactKey<Vec<Vec<FaultBar>>> = FactKey::new("fault_bars");
-
 /// The words, the start and the end of a fault in a drawing.
-type FaultBar = (String, Nanos, Option<Nanos>);
+pub(crate) type FaultBar = (String, Nanos, Option<Nanos>);
 
 /// Stores the faults to draw with each violation: the suspects that its [`Origin`] names, or else those of its proof.
 pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
@@ -30,7 +26,7 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
             };
             let bars = Vec::from_iter(shown.iter().flat_map(Injection::bars));
             let bars = bars_during(bars, &needed_rows(check, number));
-            check.push(FAULT_BARS, bars);
+            check.details.fault_bars.push(bars);
         }
     }
 }
@@ -45,7 +41,9 @@ fn bars_during(mut bars: Vec<Injection>, rows: &[&OperationRow]) -> Vec<FaultBar
     bars.iter().map(|bar| (bar.summary(), bar.start, bar.end)).collect()
 }
 
-/// Returns the faults to draw with a violation.
+/// Returns the faults and the repeated request to draw with a violation.
 pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
-    check.get(FAULT_BARS).and_then(|all| all.into_iter().nth(number)).unwrap_or_default()
+    let faults = check.details.fault_bars.get(number).into_iter().flatten();
+    let repeats = check.details.repeats.iter().filter(|(violation, _)| *violation == number);
+    faults.chain(repeats.map(|(_, bar)| bar)).cloned().collect()
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 const DESCRIPTION_LIMIT: usize = 60;
 
 /// A wrong answer that came before the one in the proof.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct FirstSign {
     /// Names the node, the client and the operation.
     pub(crate) answer: String,

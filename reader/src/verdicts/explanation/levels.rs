@@ -1,6 +1,6 @@
 //! The table of isolation levels or consistency models, as the terminal and the report show it.
 
-use crate::verdicts::{Check, CheckName, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Verdict};
 use records::values::text::duration;
 
 /// The levels with the same result.
@@ -38,11 +38,11 @@ impl LevelTable {
     ///
     /// `shown` holds the operations of the counterexample that the reader sees, whose proof is not repeated.
     pub(crate) fn of(check: &Check, shown: &[u64]) -> Option<Self> {
-        if check.verdict == Verdict::Valid {
+        if check.verdict() == Verdict::Valid || check.details.levels.is_empty() {
             return None;
         }
         let mut rows: Vec<LevelRow> = Vec::new();
-        for result in check.get(fact::LEVELS)? {
+        for result in check.details.levels.clone() {
             let reason = workloads::anomaly_in_words(&result.reason.unwrap_or_default());
             match rows
                 .iter_mut()
@@ -66,7 +66,7 @@ impl LevelTable {
 /// Returns the proof for the weakest violated model, unless that is the promised model. `shown` holds the operations
 /// of the counterexample that the reader sees.
 fn weakest_model_proof(check: &Check, shown: &[u64]) -> Option<String> {
-    let violation = check.get(fact::WEAKEST_VIOLATED).flatten()?;
+    let violation = check.details.weakest_violated.as_ref()?;
     if check.weaker_promise() == Some(&violation.level) {
         return None;
     }
@@ -89,9 +89,9 @@ fn may_rest_on_real_time(check: &Check) -> bool {
 
 /// Says how stale the reads were, if that was measured.
 pub(super) fn staleness(check: &Check) -> Option<String> {
-    let found = check.get(fact::STALENESS)?;
+    let found = check.details.staleness.as_ref()?;
     if found.stale == 0 {
-        return (check.verdict == Verdict::Valid).then(|| "no read was stale".to_owned());
+        return (check.verdict() == Verdict::Valid).then(|| "no read was stale".to_owned());
     }
     // A file without times has only the versions.
     let lag = |ns, versions| {

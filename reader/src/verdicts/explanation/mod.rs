@@ -43,19 +43,20 @@ pub(super) use circumstances::{FAULTS_LIMIT, fault_sentence, role_sentence};
 pub(crate) use confirmed::restart_proof;
 pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
-pub(crate) use fault_bars::fault_bars;
-pub(super) use fault_bars::{FAULT_BARS, add_fault_bars};
+pub(super) use fault_bars::add_fault_bars;
+pub(crate) use fault_bars::{FaultBar, fault_bars};
 pub(crate) use first_sign::FirstSign;
 pub(crate) use kinds::{AnswerKind, WrongAnswer, wrong_answers};
 pub(crate) use last_state::last_state_operations;
 pub(crate) use levels::LevelTable;
-pub(crate) use origin::{ORIGIN, Origin};
+pub(crate) use origin::Origin;
 pub use promise::promise;
 pub(crate) use proof::{Diagnosis, answer, has_failed, only_reads};
 pub(crate) use register::describe_value_after;
 pub(super) use scene::first_observed;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
+pub(crate) use window::StoredEvidence;
 pub(super) use window::{Window, record_evidence};
 
 use super::Verdict;
@@ -63,7 +64,6 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::evidence::facts::Injection;
-use crate::verdicts::fact::{self, FactKey};
 use history::Operation;
 use proof::Proof;
 use records::Observation;
@@ -80,13 +80,6 @@ const SCOPE: &str =
 const HEADLINE_LIMIT: usize = 200;
 /// The maximum length of the text under a wrong answer, in characters.
 const OBJECTION_LIMIT: usize = 200;
-/// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
-const SHORTER_PROOFS: FactKey<Vec<usize>> = FactKey::new("shorter_proofs");
-/// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
-const UNNEEDED: FactKey<Vec<(usize, u64)>> = FactKey::new("unneeded_operations");
-/// The fact of a check that lists the answers which may be wrong in place of a culprit's, each after its violation's
-/// number.
-const RIVALS: FactKey<Vec<(usize, u64)>> = FactKey::new("rival_answers");
 
 /// The recorded data that explanations use. Any part may be empty.
 #[derive(Clone, Copy, Default)]
@@ -115,21 +108,24 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
     for number in 0..check.violations.len().min(EXPLAINED) {
         let (explanation, diagnosis) = explanation(check, number, recording);
         check.violations[number].explanation = Some(explanation);
+        let answer = WrongAnswer::of(&check.violations[number], recording.answers);
+        if let Some(repeat) = answer.and_then(|answer| answer.repeat) {
+            check.details.repeats.push((number, repeat.bar()));
+        }
         for index in &diagnosis.unneeded {
-            check.push(UNNEEDED, (number, *index));
+            check.details.unneeded_operations.push((number, *index));
         }
         for index in &diagnosis.rivals {
-            check.push(RIVALS, (number, *index));
+            check.details.rival_answers.push((number, *index));
         }
     }
 
-    let shorter = violations_with_shorter_proofs(recording);
-    if is_new && !shorter.is_empty() {
-        check.set(SHORTER_PROOFS, shorter);
+    if is_new {
+        check.details.shorter_proofs = violations_with_shorter_proofs(recording);
     }
 
     // An existing origin is kept. A stall, for example, has its origin before the report explains it.
-    if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
+    if is_new && !recording.observations.is_empty() && check.details.origin.is_none() {
         let first = &check.violations[0];
         let keys = keys_of_first(first, recording);
         let mut origin = Origin::new(first, keys, recording.observations);
@@ -143,7 +139,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
         }
 
         let answer = WrongAnswer::of(first, recording.answers);
-        origin.is_loss = check.has(fact::LOST_WRITES)
+        origin.is_loss = check.details.lost_writes > 0
             || answer
                 .is_some_and(|answer| answer.is_loss() || answer.kind == AnswerKind::MissedWrite);
         origin.store(check);
@@ -173,19 +169,19 @@ fn keys_of_first(first: &Violation, recording: &Recording<'_>) -> Vec<String> {
 
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
 pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
-    check.get(SHORTER_PROOFS).is_some_and(|numbers| numbers.contains(&number))
+    check.details.shorter_proofs.contains(&number)
 }
 
 /// Returns the operations that the explanation of a violation needs. The checker also needs those that made their inputs.
 pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
-    let unneeded = check.get(UNNEEDED).unwrap_or_default();
+    let unneeded = &check.details.unneeded_operations;
     let rows = check.violations[number].operations.iter();
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
 /// Returns the operations of a violation of which at least one has a wrong answer: the culprit and its rivals.
 pub(crate) fn suspects(check: &Check, number: usize, explanation: &Explanation) -> Vec<u64> {
-    let rivals = check.get(RIVALS).unwrap_or_default().into_iter();
+    let rivals = check.details.rival_answers.iter().copied();
     let rivals = rivals.filter(|(violation, _)| *violation == number).map(|(_, index)| index);
     rivals.chain(explanation.culprit).collect()
 }
@@ -203,7 +199,7 @@ pub fn headline(document: &VerdictDocument) -> String {
         return explanation.headline;
     }
     match document.deciding_check() {
-        Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
+        Some(check) if check.verdict() == Verdict::Valid => "No violation was found".to_owned(),
         Some(check) => capitalized(&label(check.headline(), HEADLINE_LIMIT)),
         None => "The run has not been judged".to_owned(),
     }
@@ -260,8 +256,10 @@ fn explanation(
     let advice_sentences = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
     let mut reasons = reasons(violation, &diagnosis, advice_sentences);
     let answer = WrongAnswer::of(violation, recording.answers);
-    // A remark takes one answer for the wrong one. Beside rivals, only the evidence of a loss justifies that.
-    let answer = answer.filter(|answer| diagnosis.rivals.is_empty() || answer.is_loss());
+    // A remark takes one answer for the wrong one. Beside rivals, only the evidence of a loss or a repeat justifies that.
+    let answer = answer.filter(|answer| {
+        diagnosis.rivals.is_empty() || answer.is_loss() || answer.repeat.is_some()
+    });
     reasons.extend(answer.and_then(WrongAnswer::remark));
 
     let (roles, circumstances) =

@@ -11,7 +11,6 @@ use super::prelude::Prelude;
 use super::suspects::AFTERMATH_NANOS;
 use super::window::Window;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::fact::FactKey;
 use crate::verdicts::failures::gravest_position;
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind, Violation};
 use faults::{NodeKind, Receipt};
@@ -20,11 +19,8 @@ use records::Observation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The fact of a failed check that holds its [`Origin`].
-pub(crate) const ORIGIN: FactKey<Origin> = FactKey::new("origin");
-
 /// Where and when the first failure of a check showed. A text is empty if it is unknown.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Origin {
     pub(super) node: String,
@@ -106,11 +102,11 @@ impl Origin {
     }
 
     pub(in crate::verdicts) fn of(check: &Check) -> Self {
-        check.get(ORIGIN).unwrap_or_default()
+        check.details.origin.clone().unwrap_or_default()
     }
 
     pub(in crate::verdicts) fn store(self, check: &mut Check) {
-        check.set(ORIGIN, self);
+        check.details.origin = Some(self);
     }
 
     /// Names the nodes of the wrong answer and of the answer that it contradicts.

@@ -40,7 +40,7 @@ pub(super) fn sentence(
 mod tests {
     use crate::verdicts::evidence::facts::Facts;
     use crate::verdicts::explanation::{Origin, Window};
-    use crate::verdicts::failures::DistinctFailure;
+    use crate::verdicts::failures::Finding;
     use crate::verdicts::{Check, CheckName, Verdict};
     use history::{Header, History, Nanos, NodeId, Order};
     use serde_json::{from_value, json};
@@ -60,7 +60,7 @@ mod tests {
         let mut check = Check::of(name, Verdict::Invalid, "").at_nodes(&[NodeId(1)]);
         let mut origin = Origin::default();
         let time = Nanos(30 * SECOND);
-        let failure = DistinctFailure { time: Some(time), ..check.failures().remove(0) };
+        let failure = Finding { time: Some(time), ..check.failures().remove(0) };
         let window = Window::of_failure(&failure, &check, &facts).unwrap();
         origin.name_faults(&check, window, time, &facts, &[]);
         origin.store(&mut check);

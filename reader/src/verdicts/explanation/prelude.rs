@@ -19,7 +19,7 @@ const NAMED_FILES: usize = 2;
 const RECORDED_FILES: usize = 20;
 
 /// What happened to the nodes before a failure. A text is empty if there is nothing to say.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Prelude {
     /// The times of the window, if the named faults were chosen among others, or the proof comes later.

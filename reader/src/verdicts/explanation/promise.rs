@@ -1,21 +1,20 @@
 //! What each check requires of a system, in one sentence.
 
 use crate::verdicts::document::{Check, CheckName, Reason};
-use crate::verdicts::fact;
 use records::values::text::capitalized;
 use workloads::Workload;
 
 impl Check {
     /// Records the rule that was broken first, as a sentence. The check has several rules.
     pub fn set_broken_rule(&mut self, sentence: &str) {
-        self.set(fact::BROKEN_RULE, sentence.to_owned());
+        self.details.broken_rule = Some(sentence.to_owned());
     }
 }
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
     use CheckName::*;
-    let model = check.get_str(fact::PROMISE);
+    let model = check.details.promise.as_deref();
     let workload = workload.map(|workload| workloads::under_model(workload, model));
     let own = workload.filter(|workload| workload.check() == check.name);
     if let Some(sentence) = own.and_then(|workload| workload.properties().promise) {
@@ -30,7 +29,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
     }
 
     let sentence = match check.known_name() {
-        Some(Isolation) if check.has(fact::LOST_WRITES) => {
+        Some(Isolation) if check.details.lost_writes > 0 => {
             "A commit that was acknowledged is never lost, whatever the isolation level."
         }
         Some(Isolation) => return isolation(model.unwrap_or("strict-serializable")),
@@ -39,7 +38,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         }
         Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
         Some(Programs) => "Your check passes once all faults have ended.",
-        Some(Crashes) if check.has(fact::SANITIZER) => {
+        Some(Crashes) if check.details.sanitizer => {
             "A node has no data race, memory error or other defect that its sanitizer finds."
         }
         Some(Crashes) => "A node keeps running unless a fault stops it.",
@@ -58,7 +57,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
         Some(Raft | Promises) => {
-            check.get_str(fact::BROKEN_RULE).unwrap_or("The nodes keep the rules of Raft.")
+            check.details.broken_rule.as_deref().unwrap_or("The nodes keep the rules of Raft.")
         }
         Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",
         Some(Restores) => {

@@ -3,8 +3,8 @@
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::failures::{DistinctFailure, failures_of};
-use crate::verdicts::{Check, CheckName, Reason, VerdictDocument, fact};
+use crate::verdicts::failures::{Finding, failures_of};
+use crate::verdicts::{Check, CheckName, Reason, VerdictDocument};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub struct Scene {
 
 /// Returns the start of the failure's window or of its likeliest fault, whichever is earlier. The verdict of an earlier
 /// release has neither, so the last fault before `to` stands in.
-fn opening(failure: &DistinctFailure, to: Nanos, injections: &[Injection]) -> Option<Nanos> {
+fn opening(failure: &Finding, to: Nanos, injections: &[Injection]) -> Option<Nanos> {
     let likeliest = failure.suspects.first();
     let candidates = injections.iter().filter(|fault| likeliest.is_none_or(|id| *id == fault.id));
     // A fault may have consequences before it is in full effect, as the slow syncs before a power loss do.
@@ -80,7 +80,7 @@ pub fn scene(
     let opening = opening.unwrap_or(from);
 
     add_involved_nodes(&mut nodes, from, to, injections, observations);
-    let limit = check.get(fact::LIMIT_SECONDS);
+    let limit = check.details.limit_seconds;
     let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
     let until = Nanos(to.0.saturating_add(limit_nanos));
     Some(Scene { from, opening, to, until, agreement, nodes, key })

@@ -3,8 +3,7 @@
 use super::proof::{answer, only_reads};
 use super::{Recording, WrongAnswer, divergence};
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity};
 use crate::verdicts::{Check, CheckName, OperationRow, Reason, Violation};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed};
@@ -13,11 +12,9 @@ use std::collections::BTreeSet;
 use std::mem::discriminant;
 use workloads::{FailureEvidence, Properties, Rule, TimedOperation};
 
-/// The fact of a workload's check that has the evidence of its explained violations, and of failures without a proof.
-const EVIDENCE: FactKey<Vec<StoredEvidence>> = FactKey::new("failure_evidence");
-
-#[derive(Serialize, Deserialize)]
-struct StoredEvidence {
+/// The evidence of an explained violation, or of a finding without a proof.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoredEvidence {
     /// The position of the proof among the violations of the check.
     violation: Option<usize>,
     #[serde(flatten)]
@@ -56,7 +53,7 @@ pub(super) enum Symptom {
 impl Window {
     /// Returns the window of a failure of `check`. `None` if it has no time, or showed only on a copy of the files.
     pub(in crate::verdicts) fn of_failure(
-        failure: &DistinctFailure,
+        failure: &Finding,
         check: &Check,
         facts: &Facts<'_>,
     ) -> Option<Self> {
@@ -71,10 +68,10 @@ impl Window {
 
         // Prefer evidence that was stored or that a proof gives, if it belongs to this very time.
         let proof = failure.violation.and_then(|number| check.violations.get(number));
-        let stored = check.get(EVIDENCE).unwrap_or_default().into_iter();
+        let stored = check.details.failure_evidence.iter();
         let mut candidates = stored
             .filter(|stored| stored.violation == failure.violation)
-            .map(|stored| stored.evidence)
+            .map(|stored| stored.evidence.clone())
             .chain(proof.into_iter().chain(&check.violations).filter_map(evidence_of_proof));
         if let Some(evidence) = candidates.find(|evidence| evidence.seen_wrong() == seen_wrong) {
             return Some(Self::of_evidence(&evidence, proof, symptom));
@@ -110,9 +107,10 @@ impl Window {
     /// Returns the window of the violation at position `number`. `None` if its proof has no answer.
     pub(super) fn of_violation(check: &Check, number: usize) -> Option<Self> {
         let proof = &check.violations[number];
-        let mut stored = check.get(EVIDENCE).unwrap_or_default().into_iter();
+        let mut stored = check.details.failure_evidence.iter();
         let stored = stored.find(|stored| stored.violation == Some(number));
-        let evidence = stored.map(|stored| stored.evidence).or_else(|| evidence_of_proof(proof))?;
+        let evidence =
+            stored.map(|stored| stored.evidence.clone()).or_else(|| evidence_of_proof(proof))?;
         Some(Self::of_evidence(&evidence, Some(proof), Symptom::WrongAnswer))
     }
 
@@ -135,7 +133,7 @@ impl Window {
 }
 
 impl Symptom {
-    fn of(failure: &DistinctFailure, check: &Check) -> Self {
+    fn of(failure: &Finding, check: &Check) -> Self {
         let changed_state = FailureKind::Reason(Reason::Broken(Rule::StateDiffers));
         let may_be_loss =
             [FailureKind::MissedWrite, changed_state].contains(&failure.signature.kind);
@@ -167,8 +165,12 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
         Vec::from_iter(check.violations.iter().map(|proof| WrongAnswer::of(proof, answers)));
     let confirmations = Vec::from_iter(check.violations.iter().map(confirmed_until));
 
-    check.annotate_failures(|failure| {
+    check.complete_findings();
+    for failure in &mut check.findings {
         let violation = failure.violation;
+        if violation >= Some(super::EXPLAINED) {
+            continue;
+        }
         let of_rule =
             stored.iter().find(|stored| violation.is_some() && stored.violation == violation);
         let evidence = if let Some(stored) = of_rule {
@@ -183,18 +185,15 @@ pub(in crate::verdicts) fn record_evidence(check: &mut Check, recording: &Record
             let is_earlier = |found: &FailureEvidence| {
                 failure.time.is_some_and(|time| found.seen_wrong() <= time)
             };
-            let Some(evidence) = earliest.filter(is_earlier) else { return };
+            let Some(evidence) = earliest.filter(is_earlier) else { continue };
             stored.push(StoredEvidence { violation, evidence: evidence.clone() });
             evidence
         };
 
         failure.seen_right = Some(evidence.seen_right());
         failure.time = Some(evidence.seen_wrong());
-    });
-
-    if !stored.is_empty() {
-        check.set(EVIDENCE, stored);
     }
+    check.details.failure_evidence = stored;
 }
 
 /// Returns when the operation ended that the wrong answer of a proof contradicts.
@@ -311,7 +310,7 @@ mod tests {
             may_be_lost: true,
             is_explained: false,
             has_all_resting_keys: false,
-            follows_crash: None,
+            repeat: None,
         });
 
         for (from, first, why) in [

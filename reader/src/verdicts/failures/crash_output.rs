@@ -1,68 +1,111 @@
 //! What a process printed when it crashed. Nights keep it, to compare it with the entries of `[[known]]`.
+//!
+//! Nothing here knows the words of a language. A line is *usual* if its level is below that of an error, or if the
+//! process has printed it more than once.
 
-use super::last_words::OutputLine;
-use super::shape::pattern;
-use records::logs::crash::is_foreign_frame;
+use super::shape::{pattern, shape};
+use records::logs::crash::is_error_record;
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// How many different lines before the crash are kept, and how many characters of each.
-const EARLIER_LINES: usize = 20;
+const EARLIER_LINES: usize = 40;
 const EARLIER_LINE_LIMIT: usize = 300;
 /// How many lines are kept at each end of a long trace.
 const END_LINES: usize = 40;
-/// How many lines from each end of the crash a proposed pattern has.
-const PATTERN_END_LINES: usize = 3;
+
+/// A line of the output, with what its form says about it.
+pub(super) struct OutputLine<'a> {
+    pub(super) text: &'a str,
+    pub(super) shape: String,
+    /// Whether its level is that of an error. `None` if it has no level.
+    pub(super) is_error: Option<bool>,
+    /// Whether another line has the same shape.
+    pub(super) is_repeated: bool,
+}
+
+impl<'a> OutputLine<'a> {
+    pub(super) fn read_all(log: &'a [String]) -> Vec<Self> {
+        let shapes = Vec::from_iter(log.iter().map(|text| shape(text)));
+        let line = |(text, shape): (&'a String, &String)| Self {
+            text,
+            shape: shape.clone(),
+            is_error: is_error_record(text),
+            is_repeated: shapes.iter().filter(|other| *other == shape).count() > 1,
+        };
+        log.iter().zip(&shapes).map(line).collect()
+    }
+
+    /// Returns whether the line has no words, or a level below that of an error.
+    pub(super) fn is_notice(&self) -> bool {
+        self.shape.is_empty() || self.is_error == Some(false)
+    }
+
+    pub(super) fn is_usual(&self) -> bool {
+        self.is_notice() || self.is_repeated
+    }
+}
 
 /// The output of one crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CrashOutput {
-    /// The last different lines before the crash.
+    /// The other different lines: the repeated ones in a fixed order, and then the rest.
     earlier: Vec<String>,
-    /// The lines of the crash itself, and then the name of its signal.
+    /// The lines of the crash itself, and then how the process ended.
     own: Vec<String>,
     pub(super) signal: Option<i32>,
-    /// A regular expression that fits this crash with any data. Empty if the crash has printed nothing.
+    /// The narrowest regular expression that fits this crash with other data. Empty if nothing is known of it.
     pub pattern: String,
-    /// The numbers of the source lines that raised the error, if the id leaves them out so as to outlast edits.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub source_lines: Vec<String>,
 }
 
 impl CrashOutput {
-    /// `own` are the indexes of the crash's lines, and `telling` those of the lines that tell it from other crashes.
+    /// `own` are the indexes of the crash's lines, and `telling` those of any lines that may tell it from other crashes.
     pub(super) fn new(
         lines: &[OutputLine<'_>],
-        own: &BTreeSet<usize>,
+        own: &[usize],
         telling: &BTreeSet<usize>,
+        status: Option<String>,
         signal: Option<i32>,
     ) -> Self {
-        // `earlier` gets the last of the other lines, one for each shape.
-        let mut shapes = BTreeSet::new();
-        let others = (0..lines.len()).rev().filter(|index| !own.contains(index));
-        let different = others.filter(|index| shapes.insert(&lines[*index].shape));
-        let cut = |index: usize| lines[index].text.chars().take(EARLIER_LINE_LIMIT).collect();
-        let mut earlier = Vec::from_iter(different.take(EARLIER_LINES).map(cut));
-        earlier.reverse();
+        // A line of each shape is kept, the telling and the late ones first.
+        let mut earlier = Vec::from_iter((0..lines.len()).rev().filter(|at| !own.contains(at)));
+        earlier.sort_by_key(|at| !telling.contains(at));
+        let mut shapes = BTreeSet::from([""]);
+        earlier.retain(|at| shapes.insert(&lines[*at].shape));
+        earlier.truncate(EARLIER_LINES);
+        // The order of repeated lines is a matter of chance.
+        earlier.sort_by_key(|at| match &lines[*at] {
+            line if line.is_repeated => (0, &line.shape),
+            line => (1 + at, &line.shape),
+        });
 
-        let own = own.iter().map(|index| lines[*index].text.to_owned());
-        let mut own = ends(own.collect(), END_LINES);
-        let telling = telling.iter().map(|index| lines[*index].text);
-        let telling =
-            telling.filter(|text| !is_foreign_frame(text) && own.iter().any(|kept| kept == text));
-        let mut parts =
-            ends(telling.map(pattern).filter(|part| !part.is_empty()).collect(), PATTERN_END_LINES);
-        if let Some(name) = signal.map(super::crash::signal_name) {
-            parts.push(regex::escape(&name));
-            own.push(name);
+        let mut own = own.to_vec();
+        if own.len() > 2 * END_LINES {
+            own.drain(END_LINES..own.len() - END_LINES);
         }
 
-        // With `(?s)`, the `.*` between two parts also matches line breaks.
-        let flag = if parts.len() > 1 { "(?s)" } else { "" };
-        let pattern = format!("{flag}{}", parts.join(".*"));
-        Self { earlier, own, signal, pattern, source_lines: Vec::new() }
+        let text = |at: &usize| match own.contains(at) {
+            true => lines[*at].text.to_owned(),
+            false => lines[*at].text.chars().take(EARLIER_LINE_LIMIT).collect(),
+        };
+        let is_needed = |at: &&usize| telling.contains(at) || own.last() == Some(at);
+        let needed = earlier.iter().chain(&own).filter(is_needed);
+        let parts = Vec::from_iter(needed.map(|at| pattern(&text(at))));
+
+        // With `(?s)`, the `.*` between two parts also matches line breaks. The status must follow the last line at
+        // once, so that no further error can lie between them.
+        let end = status.iter().map(|status| format!("{}$", regex::escape(status)));
+        let pattern = match &parts[..] {
+            [] => String::from_iter(end.map(|end| format!(r"\A{end}"))),
+            _ => {
+                let end = String::from_iter(end.map(|end| format!(r"[^\n]*\n{end}")));
+                format!("(?s){}{end}", parts.join(".*"))
+            }
+        };
+        let earlier = earlier.iter().map(text).collect();
+        Self { earlier, own: own.iter().map(text).chain(status).collect(), signal, pattern }
     }
 
     /// Returns whether the lines of the crash itself fit a pattern.
@@ -70,33 +113,9 @@ impl CrashOutput {
         pattern.is_match(self.own.join("\n").as_bytes())
     }
 
-    /// Like [`Self::fits`], with the lines before the crash.
+    /// Like [`Self::fits`], with the lines before the crash too.
     pub fn fits_with_earlier_lines(&self, pattern: &Regex) -> bool {
-        pattern.is_match([&self.earlier[..], &self.own].concat().join("\n").as_bytes())
+        let all = [&self.earlier[..], &self.own].concat().join("\n");
+        self.fits(pattern) || pattern.is_match(all.as_bytes())
     }
-
-    /// Adds the output of a further occurrence to `outputs`. Of outputs that differ only in digits, and not in
-    /// their source lines, one is kept, with the earlier lines that all have.
-    pub(super) fn add_to(self, outputs: &mut Vec<Self>) {
-        let letters = |line: &String| line.replace(char::is_numeric, "");
-        let is_alike = |kept: &&mut Self| {
-            kept.source_lines == self.source_lines
-                && kept.own.iter().map(letters).eq(self.own.iter().map(letters))
-        };
-        match outputs.iter_mut().find(is_alike) {
-            Some(kept) => {
-                let shared = BTreeSet::from_iter(self.earlier.iter().map(letters));
-                kept.earlier.retain(|line| shared.contains(&letters(line)));
-            }
-            None => outputs.push(self),
-        }
-    }
-}
-
-/// Leaves out all but `count` items at each end.
-fn ends<T>(mut items: Vec<T>, count: usize) -> Vec<T> {
-    if items.len() > 2 * count {
-        items.drain(count..items.len() - count);
-    }
-    items
 }

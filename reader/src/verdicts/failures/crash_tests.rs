@@ -1,6 +1,6 @@
 //! Tests the signatures of crashes. `testdata/traces` has the output of small real programs, with other folders.
 
-use super::DistinctFailure;
+use super::Finding;
 use crate::verdicts::{Check, CheckName, Verdict};
 use records::fatal_error::uncaught;
 use records::logs::crash::record;
@@ -43,8 +43,8 @@ fn recorded(output: &str) -> Vec<String> {
     record(&lines).into_iter().map(str::to_owned).collect()
 }
 
-fn crash(output: &str, signal: Option<i32>) -> DistinctFailure {
-    DistinctFailure::of_crash(&recorded(output), signal)
+fn crash(output: &str, signal: Option<i32>) -> Finding {
+    Finding::of_crash(&recorded(output), signal)
 }
 
 fn name(output: &str, signal: Option<i32>) -> String {
@@ -108,7 +108,7 @@ fn one_place_is_one_failure() {
         trace("python-wrapped").replace("Unterminated string starting at", "Expecting value");
     let crashes = [torn, empty].map(|output| crash(&output, None));
     let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "");
-    check.set_failures(crashes);
+    check.set_findings(crashes);
     assert_eq!(check.failures().len(), 1);
     assert_eq!(crash("panic: unexpected EOF", None).id(), crash("panic: EOF", None).id());
 }
@@ -278,8 +278,7 @@ fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
 fn the_exit_code_tells_exits_without_an_error_apart() {
     let after_error = "cannot load a plugin\n12:00:01 INFO put 1\n12:00:02 leaving the cluster";
     for output in ["bye", "applied entry 7", after_error] {
-        let [one, other] =
-            [3, 4].map(|code| DistinctFailure::of_exit(&recorded(output), None, Some(code)));
+        let [one, other] = [3, 4].map(|code| Finding::of_exit(&recorded(output), None, Some(code)));
         assert_ne!(one.id(), other.id(), "{output}");
     }
 }
@@ -288,7 +287,7 @@ fn the_exit_code_tells_exits_without_an_error_apart() {
 fn a_title_names_the_caller_of_a_function_that_only_raises_the_error() {
     let output =
         "^\nError: gap\n    at Logger.fatal (logger.js:3:9)\n    at cut (log.js:12:3)\nNode.js v20";
-    let failure = DistinctFailure::of_output(&Vec::from_iter(output.lines().map(str::to_owned)));
+    let failure = Finding::of_output(&Vec::from_iter(output.lines().map(str::to_owned)));
     assert_eq!(failure.title, "a node crashed: Error: gap (log.js) · in cut");
 }
 
@@ -469,7 +468,7 @@ fn a_crash_on_a_crash_state_is_no_recurrence_of_the_run() {
         [(CheckName::Crashes, "kill"), (CheckName::States, "pause")].map(|(name, class)| {
             let mut check = Check::of(name, Verdict::Invalid, "n1 ended");
             let faults_in_window = Some([class.to_owned()].into());
-            check.set_failures([DistinctFailure { faults_in_window, ..crash("no entry", None) }]);
+            check.set_findings([Finding { faults_in_window, ..crash("no entry", None) }]);
             check
         });
     assert_eq!(super::failures_of(&checks)[0].recurrences, []);

@@ -19,8 +19,6 @@ pub enum FailureKind {
     NotReady,
     Assertion,
     Program,
-    /// A check reached no verdict. Only nights list this kind.
-    Undecided,
     /// The kind has the code of this reason.
     Reason(Reason),
     /// The messages of the nodes broke this rule.
@@ -31,7 +29,7 @@ pub enum FailureKind {
     Unknown(String),
 }
 
-const CODES: [(FailureKind, &str); 9] = [
+const CODES: [(FailureKind, &str); 8] = [
     (FailureKind::StaleRead, "stale-read"),
     (FailureKind::MissedWrite, "missed-write"),
     (FailureKind::AppliedTwice, "applied-twice"),
@@ -40,7 +38,6 @@ const CODES: [(FailureKind, &str); 9] = [
     (FailureKind::NotReady, "not-ready"),
     (FailureKind::Assertion, "assertion"),
     (FailureKind::Program, "program"),
-    (FailureKind::Undecided, "undecided"),
 ];
 
 impl FailureKind {

@@ -1,18 +1,17 @@
-//! The distinct failures of a run, which the terminal, the report, series, nights, `shrink` and `retest` all use.
+//! Findings, and the distinct failures that the terminal, the report, series, nights, `shrink` and `retest` show.
 //!
-//! A check records its failures with [`Check::set_failures`], and [`VerdictDocument::failures`] lists those of all checks. Two failures
-//! are the same if their signatures are equal. Nothing here says what caused a failure: only `shrink` measures that.
+//! A [`Finding`] is one occurrence. Findings with equal signatures are one failure, for which the first of them stands.
+//! Nothing here says what caused a failure: only `shrink` measures that.
 //!
-//! `kind` lists the kinds, and `signature` gives ids. `crash` makes the failure of a crash, and `reasons` that of any
+//! `kind` lists the kinds, and `signature` gives ids. `crash` makes the finding of a crash, and `reasons` that of any
 //! other kind or check. `reach` says whether another run has a failure too, and what a run has tested.
-//! A crash that was not understood is known by the `shape` of its `last_words`, and `crash_output` keeps what it printed.
+//! `crash_output` keeps what a crash printed, and `shape` removes the data from a line.
 
 pub(crate) mod crash;
 mod crash_output;
 #[cfg(test)]
 mod crash_tests;
 mod kind;
-mod last_words;
 mod reach;
 mod reasons;
 mod shape;
@@ -23,24 +22,15 @@ mod tests;
 pub(crate) use crash::without_details;
 pub(crate) use crash_output::CrashOutput;
 pub use kind::FailureKind;
-pub(super) use last_words::is_of_network;
 pub use reach::Reach;
+pub(crate) use shape::shape;
 pub use signature::Signature;
 
-use super::fact::FactKey;
-use super::{Check, CheckName, Verdict, VerdictDocument, Violation};
+use super::{Check, Verdict, VerdictDocument, Violation};
 use history::Nanos;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-
-/// The failures that a check has recorded.
-pub(super) const FAILURES: FactKey<Vec<DistinctFailure>> = FactKey::new("distinct_failures");
-/// The kinds of failure that a check has not sought throughout the run.
-pub(super) const UNTESTED_KINDS: FactKey<Vec<FailureKind>> = FactKey::new("untested_kinds");
-
-/// Occurrences without a proof that are closer than this have the same faults, so only one of them is kept.
-const RECURRENCE_GAP_NANOS: u64 = 1_000_000_000;
 
 /// How much harm a failure does. A greater value is graver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,9 +43,9 @@ pub enum Gravity {
     DataLoss,
 }
 
-/// One distinct thing that went wrong in a run, however often it did.
+/// One occurrence of a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DistinctFailure {
+pub struct Finding {
     pub signature: Signature,
     /// The id with which the failure was loaded, if another run may get another id for it. No run can then show that
     /// the failure has stopped.
@@ -95,15 +85,9 @@ pub struct DistinctFailure {
     /// the run has not recorded them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faults_in_window: Option<BTreeSet<String>>,
-    /// The later occurrences. A finished verdict keeps one for each other set of classes than `faults_in_window`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub recurrences: Vec<Recurrence>,
-    /// For a crash, what the process printed. Each occurrence in the run that differs has an entry.
+    /// For a crash, what the process printed. Only a stored failure has several entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outputs: Vec<CrashOutput>,
-    /// For a loss in registers or sets, whether each write that seems lost was first missed after a later crash.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub follows_crash: Option<bool>,
     /// The line that the nodes kept logging during a stall, after its count and its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeated_line: Option<String>,
@@ -112,36 +96,8 @@ pub struct DistinctFailure {
     pub logged_errors: Vec<String>,
 }
 
-/// A further occurrence of a failure in the same run, which may come from another bug. The fields are those of
-/// [`DistinctFailure`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Recurrence {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub time: Option<Nanos>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub seen_right: Option<Nanos>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub violation: Option<usize>,
-    /// Also has the classes of the faults that ended shortly before the window.
-    pub faults_in_window: BTreeSet<String>,
-}
-
-impl Recurrence {
-    fn of(failure: &DistinctFailure) -> Self {
-        let DistinctFailure { time, seen_right, violation, .. } = *failure;
-        let faults_in_window = failure.faults_in_window.clone().unwrap_or_default();
-        Self { time, seen_right, violation, faults_in_window }
-    }
-
-    fn closely_follows(&self, earlier: &Self) -> bool {
-        let gap = self.time.zip(earlier.time).map(|(own, other)| own.0.abs_diff(other.0));
-        self.violation.is_none() && gap.is_none_or(|gap| gap < RECURRENCE_GAP_NANOS)
-    }
-}
-
-impl DistinctFailure {
-    /// Creates a failure without a time or a proof. The list of a verdict fills in the check and an empty headline.
+impl Finding {
+    /// Creates a finding without a time or a proof. Its check fills in its own name, and an empty headline.
     pub fn new(signature: Signature, gravity: Gravity, title: impl Into<String>) -> Self {
         Self {
             signature,
@@ -159,9 +115,7 @@ impl DistinctFailure {
             violation: None,
             faults_before: BTreeSet::new(),
             faults_in_window: None,
-            recurrences: Vec::new(),
             outputs: Vec::new(),
-            follows_crash: None,
             repeated_line: None,
             logged_errors: Vec::new(),
         }
@@ -181,87 +135,67 @@ impl DistinctFailure {
         self.check_in(document)?.violations.get(self.violation?)
     }
 
-    /// Takes in a further occurrence of this failure. The earliest time and the first proof are kept.
-    fn merge(&mut self, other: Self) {
-        let is_earlier = other.time.zip(self.time).is_some_and(|(others, own)| others < own);
-        let later = Recurrence::of(if is_earlier { self } else { &other });
-        if !self.recurrences.last().is_some_and(|last| later.closely_follows(last)) {
-            self.recurrences.push(later);
-        }
-        self.recurrences.extend(other.recurrences);
-
-        self.time = self.time.into_iter().chain(other.time).min();
-        for output in other.outputs {
-            output.add_to(&mut self.outputs);
-        }
-        if self.violation.is_none() && other.violation.is_some() {
-            self.violation = other.violation;
-            self.headline = other.headline;
-        }
-    }
-
-    /// Keeps only the recurrences whose windows have other classes than all earlier ones.
-    pub(super) fn drop_alike_recurrences(&mut self) {
-        let mut windows = BTreeSet::from([self.faults_in_window.clone().unwrap_or_default()]);
-        self.recurrences.retain(|again| windows.insert(again.faults_in_window.clone()));
-    }
-
-    /// Takes a missing headline and time from the proof.
-    fn complete(&mut self, check: &Check) {
-        self.check.clone_from(&check.name);
-        let violation = self.violation.and_then(|position| check.violations.get(position));
-        if self.headline.is_empty() {
-            let explanation = violation.and_then(|violation| violation.explanation.as_ref());
-            self.headline = explanation.map_or(&self.title, |text| &text.headline).clone();
-        }
-        self.time = self.time.or_else(|| violation?.contradicting_row()?.completed);
+    /// Returns whether every entry of a plan accepts both findings or neither.
+    fn is_alike(&self, other: &Self) -> bool {
+        self.signature == other.signature
+            && self.verdict == other.verdict
+            && self.faults_in_window == other.faults_in_window
+            && self.outputs == other.outputs
+            && self.neighbours() == other.neighbours()
     }
 }
 
 impl Check {
-    /// Records all occurrences of failures, and joins those with one signature. An empty list
-    /// says that the check failed only as a consequence of another.
-    pub fn set_failures(&mut self, occurrences: impl IntoIterator<Item = DistinctFailure>) {
-        let mut recorded: Vec<DistinctFailure> = Vec::new();
-        for failure in occurrences {
-            match recorded.iter_mut().find(|known| known.signature == failure.signature) {
-                Some(known) => known.merge(failure),
-                None => recorded.push(failure),
-            }
-        }
-        self.set(FAILURES, recorded);
+    /// Replaces the findings. Those with a proof come first, in the order of their proofs, and then the earliest.
+    pub fn set_findings(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        let own = |finding| Finding { check: self.name.clone(), ..finding };
+        self.findings = findings.into_iter().map(own).collect();
+        self.findings.sort_by_key(|finding| {
+            (finding.violation.unwrap_or(usize::MAX), finding.time.is_none(), finding.time)
+        });
     }
 
-    /// Returns the failures of this check. The one that its first violation proves comes first, then the earliest.
-    pub(crate) fn failures(&self) -> Vec<DistinctFailure> {
-        let mut failures = match self.get(FAILURES) {
-            Some(recorded) => recorded,
-            None if self.verdict == Verdict::Invalid => reasons::implied_failures(self),
-            None => return Vec::new(),
-        };
-        // A check whose verdict was withdrawn accuses nobody.
-        failures.retain(|failure| failure.verdict == self.verdict);
-        failures.iter_mut().for_each(|failure| failure.complete(self));
+    /// Takes the missing headlines and times from the proofs.
+    pub(crate) fn complete_findings(&mut self) {
+        for finding in &mut self.findings {
+            let violation = finding.violation.and_then(|position| self.violations.get(position));
+            if finding.headline.is_empty() {
+                let explanation = violation.and_then(|violation| violation.explanation.as_ref());
+                finding.headline =
+                    explanation.map_or(&finding.title, |text| &text.headline).clone();
+            }
+            finding.time = finding.time.or_else(|| violation?.contradicting_row()?.completed);
+        }
+    }
+
+    /// Keeps only the first of the findings that are alike.
+    pub(super) fn drop_alike_findings(&mut self) {
+        for finding in std::mem::take(&mut self.findings) {
+            if !self.findings.iter().any(|kept| kept.is_alike(&finding)) {
+                self.findings.push(finding);
+            }
+        }
+    }
+
+    /// Returns the first finding of each failure. The one that the first violation proves comes first, then the earliest.
+    pub(crate) fn failures(&self) -> Vec<&Finding> {
+        let mut failures = distinct(&self.findings);
         failures.sort_by_key(|failure| {
             (failure.violation != Some(0), failure.time.is_none(), failure.time)
         });
         failures
     }
-
-    /// Adds to each failure what the check itself did not know.
-    pub(crate) fn annotate_failures(&mut self, annotate: impl FnMut(&mut DistinctFailure)) {
-        let mut failures = self.failures();
-        if !failures.is_empty() {
-            failures.iter_mut().for_each(annotate);
-            self.set(FAILURES, failures);
-        }
-    }
 }
 
 impl VerdictDocument {
-    /// Lists the failures of the checks again. Call this after changing a check.
-    pub fn list_failures(&mut self) {
-        self.failures = failures_of(&self.checks);
+    /// Returns all findings: the first of each failure, the gravest first, and then the later ones.
+    pub fn findings(&self) -> Vec<&Finding> {
+        let mut findings = first_findings(&self.checks);
+        let all = self.checks.iter().flat_map(|check| &check.findings);
+        let is_later = |own: &&Finding| !findings.iter().any(|first| std::ptr::eq(*first, *own));
+        let later = Vec::from_iter(all.filter(is_later));
+        findings.extend(later);
+        findings
     }
 
     /// Returns the check of the gravest failure, whose proof is shown.
@@ -272,62 +206,30 @@ impl VerdictDocument {
     /// Returns the check that best explains the verdict.
     pub(crate) fn deciding_check(&self) -> Option<&Check> {
         let mut checks = self.gravest_check().into_iter().chain(&self.checks);
-        checks.find(|check| check.verdict == self.verdict)
+        checks.find(|check| check.verdict() == self.verdict)
     }
 }
 
-/// Writes each failure with its id, which is not read back.
-pub(super) fn with_ids<S: Serializer>(
-    failures: &[DistinctFailure],
-    to: S,
-) -> Result<S::Ok, S::Error> {
-    #[derive(Serialize)]
-    struct WithId<'a> {
-        id: String,
-        #[serde(flatten)]
-        failure: &'a DistinctFailure,
-    }
-    to.collect_seq(failures.iter().map(|failure| WithId { id: failure.id(), failure }))
+/// Returns the first of the findings with each signature.
+pub fn distinct<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<&'a Finding> {
+    let mut seen = BTreeSet::new();
+    findings.into_iter().filter(|finding| seen.insert(&finding.signature)).collect()
 }
 
 /// Returns the position of the check that found the gravest failure.
 pub(crate) fn gravest_position(checks: &[Check]) -> Option<usize> {
-    let gravest = failures_of(checks).into_iter().next()?;
+    let gravest = *first_findings(checks).first()?;
     checks.iter().position(|check| check.name == gravest.check)
 }
 
 /// Returns the distinct failures of these checks, the gravest first.
-pub(crate) fn failures_of(checks: &[Check]) -> Vec<DistinctFailure> {
-    let is_invalid = |check: &Check| check.verdict == Verdict::Invalid;
-    let has_crash = checks.iter().any(|check| check.is(CheckName::Crashes) && is_invalid(check));
+pub(crate) fn failures_of(checks: &[Check]) -> Vec<Finding> {
+    first_findings(checks).into_iter().cloned().collect()
+}
 
-    let mut failures = Vec::new();
-    for check in checks {
-        let mut own = check.failures();
-        // A stall after a crash stands for itself if the crash was excused.
-        if own.is_empty() && is_invalid(check) && !(has_crash && check.is(CheckName::Recovery)) {
-            own = reasons::implied_failures(check);
-            own.iter_mut().for_each(|failure| failure.complete(check));
-        }
-        failures.append(&mut own);
-    }
-
-    // The sort is stable, so a crash of the live run is kept rather than the same crash on a crash state.
+fn first_findings(checks: &[Check]) -> Vec<&Finding> {
+    let mut failures = Vec::from_iter(checks.iter().flat_map(Check::failures));
+    // The sort is stable, so a crash of the live run comes before the same crash on a crash state.
     failures.sort_by_key(|failure| Reverse(failure.gravity));
-    let mut distinct: Vec<DistinctFailure> = Vec::new();
-    for failure in failures {
-        match distinct.iter_mut().find(|kept| kept.signature == failure.signature) {
-            Some(kept) => {
-                // The faults of the run do not explain a crash state, whose power loss is only simulated.
-                if !failure.is_of_crash_state() {
-                    kept.recurrences.push(Recurrence::of(&failure));
-                    kept.recurrences.extend(failure.recurrences);
-                    kept.drop_alike_recurrences();
-                }
-                failure.outputs.into_iter().for_each(|output| output.add_to(&mut kept.outputs));
-            }
-            None => distinct.push(failure),
-        }
-    }
-    distinct
+    distinct(failures)
 }

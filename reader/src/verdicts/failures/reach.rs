@@ -1,12 +1,12 @@
 //! Which failures of two runs are the same, and what a run has tested. `trials` decides from both what a run says.
 
-use super::{DistinctFailure, FailureKind, Gravity, UNTESTED_KINDS};
-use crate::verdicts::{CheckName, Reason, Verdict, VerdictDocument, fact};
+use super::{FailureKind, Finding, Gravity};
+use crate::verdicts::{Check, CheckName, Reason, Subject, VerdictDocument};
 use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-impl DistinctFailure {
+impl Finding {
     /// Returns the kinds under which this failure counts if it has such a neighbour, the preferred one first. A missed
     /// write may be a loss. It passes for a stale read only if the cluster had all resting keys.
     pub fn neighbours(&self) -> &[FailureKind] {
@@ -17,6 +17,17 @@ impl DistinctFailure {
             FailureKind::MissedWrite => &[FailureKind::LOST_WRITE],
             _ => &self.may_belong_to,
         }
+    }
+
+    /// Returns the gravest kind of failure that this finding may be a symptom of.
+    pub fn gravest_neighbour(&self) -> Option<&FailureKind> {
+        let kinds = self.neighbours();
+        kinds.iter().find(|kind| **kind == FailureKind::LOST_WRITE).or(kinds.first())
+    }
+
+    /// Returns whether this is a crash without a trace. Its id is only a label, which other crashes may share.
+    pub fn is_untraced_crash(&self) -> bool {
+        self.signature.crash().is_some_and(|parts| !parts.has_trace())
     }
 
     /// Returns this failure as another run has it, or else its neighbour in that run.
@@ -60,29 +71,25 @@ pub struct Reach {
     /// Whether the other nodes served without the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_seen_failover: bool,
-    /// Whether no write has succeeded since a crash that the system claims to survive.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_silent_after_crash: bool,
-    pub(crate) failures: Vec<DistinctFailure>,
+    pub(crate) failures: Vec<Finding>,
 }
 
 impl Reach {
     pub fn of(document: &VerdictDocument) -> Self {
         let named = |name| document.checks.iter().find(|check| check.is(name));
-        let has_passed = |name| named(name).is_some_and(|check| check.verdict == Verdict::Valid);
-        let is_covered = has_passed(CheckName::Coverage);
+        let is_decided = |name| named(name).map(Check::is_decided);
+        let is_covered = is_decided(CheckName::Coverage) == Some(true);
         let has_ended_early =
             document.checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
-        let is_whole = !has_ended_early && (is_covered || has_passed(CheckName::Recovery));
+        let has_recovered = named(CheckName::Recovery)
+            .is_some_and(|check| check.is_decided() && check.findings.is_empty());
+        let is_whole = !has_ended_early && (is_covered || has_recovered);
         // A run of the user's programs has no check `power`.
-        let has_power = named(CheckName::Power).is_none() || has_passed(CheckName::Power);
+        let has_power = is_decided(CheckName::Power) != Some(false);
 
         let mut checks = BTreeSet::new();
         if is_whole && has_power && document.is_final() {
-            let decided = document.checks.iter().filter(|check| {
-                matches!(check.verdict, Verdict::Valid | Verdict::Invalid)
-                    && check.unknown.is_empty()
-            });
+            let decided = document.checks.iter().filter(|check| check.is_decided());
             checks.extend(decided.map(|check| check.name.clone()));
 
             // This check is left out if no server reported anything. A damaged file may have lost a report.
@@ -93,37 +100,25 @@ impl Reach {
 
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         let mut classes = BTreeSet::from_iter(effective.map(|(name, _)| name.clone()));
-        if named(CheckName::Coverage).is_some_and(|check| check.has(fact::ALL_SYNCED)) {
+        if named(CheckName::Coverage).is_some_and(|check| check.details.all_synced) {
             classes.insert(PowerLoss.name().to_owned());
         }
 
-        let untested = document.checks.iter().filter_map(|check| check.get(UNTESTED_KINDS));
-        let untested_kinds = untested.flatten().collect();
+        let untested = document.checks.iter().flat_map(|check| &check.details.untested_kinds);
         let recovery = named(CheckName::Recovery);
-        let holds = |key| recovery.and_then(|check| check.get(key)) == Some(true);
         Self {
             classes,
             is_covered,
             checks,
-            untested_kinds,
-            has_seen_failover: holds(fact::FAILOVER_SEEN),
-            is_silent_after_crash: holds(fact::SILENT_AFTER_CRASH),
+            untested_kinds: untested.cloned().collect(),
+            has_seen_failover: recovery
+                .is_some_and(|check| check.tested.contains(&Subject::failover())),
             failures: document.failures.clone(),
         }
     }
 
-    pub fn failures(&self) -> &[DistinctFailure] {
+    pub fn failures(&self) -> &[Finding] {
         &self.failures
-    }
-
-    /// Returns whether the other nodes served without the leader. `None` if the run did not look for that.
-    pub fn failover(&self) -> Option<bool> {
-        let is_untested = self.untested_kinds.contains(&FailureKind::Reason(Reason::NoFailover));
-        (self.has_seen_failover || is_untested).then_some(self.has_seen_failover)
-    }
-
-    pub fn is_silent_after_crash(&self) -> bool {
-        self.is_silent_after_crash
     }
 
     /// Marks a replay that `--time` ended early. The verdict does not record that limit.
@@ -138,8 +133,8 @@ mod tests {
     use super::*;
     use crate::verdicts::failures::Signature;
 
-    fn failure(kind: &str) -> DistinctFailure {
-        DistinctFailure::new(Signature::new(kind.to_owned().into(), ""), Gravity::WrongAnswer, kind)
+    fn failure(kind: &str) -> Finding {
+        Finding::new(Signature::new(kind.to_owned().into(), ""), Gravity::WrongAnswer, kind)
     }
 
     #[test]
@@ -153,7 +148,7 @@ mod tests {
             (true, "stale-read lost-write", Some("lost-write")),
             (true, "stale-read missed-write", Some("missed-write")),
         ] {
-            let missed = DistinctFailure { has_all_resting_keys, ..failure("missed-write") };
+            let missed = Finding { has_all_resting_keys, ..failure("missed-write") };
             let found = Vec::from_iter(found.split(' ').map(failure));
             assert_eq!(missed.among(&found).map(|seen| &*seen.title), expected);
         }

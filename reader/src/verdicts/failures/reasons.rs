@@ -1,8 +1,8 @@
 //! Makes failures from codes: that of a kind, that of a reason, or the name of a check.
 
 use super::crash::without_details;
-use super::{DistinctFailure, FailureKind, Gravity, Signature};
-use crate::verdicts::{Check, CheckName, Reason, fact};
+use super::{FailureKind, Finding, Gravity, Signature};
+use crate::verdicts::{Check, CheckName, Reason};
 use workloads::Rule;
 
 /// A violation of one of these rules proves a loss of data.
@@ -14,7 +14,7 @@ const LOSSES: [Rule; 5] = [
     Rule::MessageLost,
 ];
 
-impl DistinctFailure {
+impl Finding {
     /// Returns the wrong answer of a kind that says all.
     pub fn of_answer_kind(kind: FailureKind) -> Self {
         use Gravity::{DataLoss, WrongAnswer};
@@ -39,12 +39,16 @@ impl DistinctFailure {
         Self::new(signature, Gravity::WrongAnswer, title).proved_first_by(check)
     }
 
-    /// Returns why a run is undecided, if this check has decided its verdict.
-    pub fn of_undecided(check: &Check) -> Self {
-        let detail = format!("{} {}", check.name, check.code().unwrap_or_default());
-        let signature = Signature::new(FailureKind::Undecided, detail.trim_end());
-        let failure = Self::new(signature, Gravity::Stall, without_details(&check.message));
-        Self { check: check.name.clone(), verdict: check.verdict, ..failure }
+    /// Returns the finding of a check that has only one way of failing.
+    pub(crate) fn of_whole_check(check: &Check) -> Self {
+        let title = match check.known_name() {
+            Some(CheckName::Protocol) => "a node broke its protocol".to_owned(),
+            Some(CheckName::Revisions) => {
+                "the revisions of two answers contradict each other".to_owned()
+            }
+            _ => without_details(check.message.split([':', ';']).next().unwrap_or_default()),
+        };
+        Self::of_check(check, "", &title)
     }
 
     /// Makes this the failure that the first violation of `check` proves, or that its message describes.
@@ -96,35 +100,4 @@ impl DistinctFailure {
 
         Self::new(Signature::new(FailureKind::Reason(reason), ""), gravity, title)
     }
-}
-
-/// Returns the title of a check that has only one way of failing.
-fn only_title(check: &Check) -> String {
-    let title = match check.known_name() {
-        Some(CheckName::Protocol) => "a node broke its protocol",
-        Some(CheckName::Revisions) => "the revisions of two answers contradict each other",
-        _ => return without_details(check.symptom()),
-    };
-    title.to_owned()
-}
-
-/// Returns the failures of an invalid check that has recorded none: one for each reason, or else one for the check.
-pub(super) fn implied_failures(check: &Check) -> Vec<DistinctFailure> {
-    let is_recovery = check.is(CheckName::Recovery);
-    if check.code().is_none() && !is_recovery {
-        return vec![DistinctFailure::of_check(check, "", &only_title(check))];
-    }
-    let of_code = |code: &str| match Reason::from_code(code) {
-        Some(reason) => DistinctFailure::of_reason(reason),
-        None if is_recovery => DistinctFailure::of_reason(Reason::NotServed),
-        None => {
-            let signature = Signature::new(FailureKind::from(check.name.clone()), code);
-            DistinctFailure::new(signature, Gravity::WrongAnswer, code)
-        }
-    };
-    let first = of_code(check.code().unwrap_or_default());
-    let later = check.get(fact::OTHER_FAILURES);
-    let mut failures = vec![first.proved_first_by(check)];
-    failures.extend(later.iter().flatten().map(|code| of_code(code)));
-    failures
 }

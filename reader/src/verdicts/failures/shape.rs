@@ -3,6 +3,7 @@
 //! Only what is plainly data is left out. Any other word may tell two crashes apart, so it stays.
 
 use regex::bytes::{Captures, Regex, RegexBuilder};
+use std::ops::Range;
 use std::sync::LazyLock;
 
 /// Stands for data within a line.
@@ -58,7 +59,7 @@ fn without_data(line: &str) -> String {
 }
 
 /// Returns the words and comparisons of a line, with a space between each two.
-pub(super) fn shape(line: &str) -> String {
+pub(crate) fn shape(line: &str) -> String {
     let text = with_one_eof(&without_data(line));
     let words = text.split_whitespace().flat_map(|word| match word {
         "<" | "<=" | "==" | "!=" | ">=" | ">" => vec![word],
@@ -67,8 +68,18 @@ pub(super) fn shape(line: &str) -> String {
     Vec::from_iter(words).join(" ")
 }
 
-/// Returns a regular expression for all lines that differ from this one only in their data.
+/// Returns a regular expression for all lines that differ from this one only in their data. A source line is no data.
 pub(super) fn pattern(line: &str) -> String {
+    let Some(place) = source_lines(line).next() else { return pattern_of_words(line) };
+    let parts = [
+        pattern_of_words(&line[..place.start]),
+        format!(r"\b{}\b", &line[place.clone()]),
+        pattern(&line[place.end..]),
+    ];
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(".*")
+}
+
+fn pattern_of_words(line: &str) -> String {
     let text = without_data(line);
     let parts = text.split(DATA).flat_map(|part| part.split(char::is_control)).filter_map(|part| {
         let part = part.trim_matches(|c: char| !c.is_alphanumeric());
@@ -78,15 +89,15 @@ pub(super) fn pattern(line: &str) -> String {
     Vec::from_iter(parts).join(".*")
 }
 
-/// Returns the numbers of the source lines that a line names, as in `log.rs:12:5`, `at log.pl line 12` or
+/// Returns where a line has the numbers of source lines, as in `log.rs:12:5`, `at log.pl line 12` or
 /// `"file":"log.cc","line":12`.
-pub(super) fn source_lines(line: &str) -> impl Iterator<Item = &str> {
+pub(super) fn source_lines(line: &str) -> impl Iterator<Item = Range<usize>> {
     static PLACE: LazyLock<Regex> = LazyLock::new(|| {
         compile(&format!(
             r#"(?:\.(?:{SOURCES})\\?"?(?::|[,:]? line[ =]|, ?"line": ?)|^\S+: line )([0-9]+(?::[0-9]+)?)"#
         ))
     });
-    PLACE.captures_iter(line.as_bytes()).filter_map(|found| line.get(found.get(1)?.range()))
+    PLACE.captures_iter(line.as_bytes()).filter_map(|found| Some(found.get(1)?.range()))
 }
 
 #[cfg(test)]

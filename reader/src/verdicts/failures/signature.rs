@@ -1,7 +1,8 @@
 //! What tells a failure from others, and the id that is made of it.
 
 use super::FailureKind;
-use records::values::hash::fnv1a;
+use super::crash::hash;
+use crate::verdicts::short_hash;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
@@ -37,13 +38,6 @@ pub(crate) struct CrashParts {
 pub(crate) struct LastWordsDigest {
     /// A hash of the shapes of the lines.
     pub(crate) words: String,
-    /// The numbers of the source lines that stand for unknown functions.
-    pub(crate) source_lines: Vec<String>,
-    /// A hash of the lines that may have come with the crash by chance.
-    pub(crate) context: String,
-    /// Whether those lines are the reason before a report that gives none.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_reason: bool,
 }
 
 impl CrashParts {
@@ -52,36 +46,18 @@ impl CrashParts {
         let start = format!("{} · {}", self.error, self.place).trim_end().to_owned();
         match &self.last_words {
             None => start,
-            Some(LastWordsDigest { words, source_lines, context, .. }) => {
-                format!("{start} ‖ {words} ‖ {} ‖ {context}", source_lines.join(","))
-            }
+            Some(LastWordsDigest { words }) => format!("{start} ‖ {words} ‖  ‖ {}", hash(&[])),
         }
     }
 
+    pub(super) fn has_trace(&self) -> bool {
+        !self.error.is_empty() && !self.place.is_empty()
+    }
+
     fn may_equal(&self, other: &Self) -> bool {
-        if self.error != other.error {
-            return false;
-        }
-
-        // One of both was logged without a stack trace.
-        if self.place.is_empty() != other.place.is_empty() {
-            return !self.error.is_empty();
-        }
-
-        // One reason may be there by chance, but two different ones show two crashes.
-        if let (Some(own), Some(others)) = (&self.last_words, &other.last_words)
-            && own.has_reason
-            && others.has_reason
-            && own.context != others.context
-        {
-            return false;
-        }
-
-        // A digest may hold only a context.
-        let no_words = super::crash::hash(&[]);
-        let [own_words, other_words] = [self, other]
-            .map(|parts| parts.last_words.as_ref().map_or(&no_words, |digest| &digest.words));
-        self.place == other.place && own_words == other_words
+        !self.error.is_empty()
+            && self.error == other.error
+            && !(self.has_trace() && other.has_trace())
     }
 }
 
@@ -96,9 +72,7 @@ impl Signature {
 
     /// Returns the kind and a hash, such as `crash-3fa2c1`.
     pub fn id(&self) -> String {
-        let text = format!("{}\n{}", self.kind, self.detail);
-        let hash = fnv1a(text.as_bytes());
-        format!("{}-{:06x}", self.kind, (hash ^ (hash >> 32)) & 0xff_ffff)
+        format!("{}-{}", self.kind, short_hash(&format!("{}\n{}", self.kind, self.detail)))
     }
 
     /// Returns the parts of a crash, or `None` for any other kind.
@@ -106,8 +80,8 @@ impl Signature {
         self.crash.as_deref()
     }
 
-    /// Returns whether two signatures may be those of one failure. Two crashes may be one if they differ only in their
-    /// source lines, in the ordinary lines before them, or because one was logged without a stack trace.
+    /// Returns whether two signatures may be those of one failure. Two crashes with the same error or signal may be one, unless
+    /// both have a trace.
     pub fn may_equal(&self, other: &Self) -> bool {
         match (self.crash(), other.crash()) {
             (Some(own), Some(others)) => self == other || own.may_equal(others),

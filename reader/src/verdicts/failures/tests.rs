@@ -4,9 +4,9 @@ use super::*;
 use crate::verdicts::{RaftRule, Reason};
 use workloads::Rule;
 
-fn crash(log: &str) -> DistinctFailure {
+fn crash(log: &str) -> Finding {
     let log = Vec::from_iter(log.lines().map(str::to_owned));
-    DistinctFailure::of_output(&log)
+    Finding::of_output(&log)
 }
 
 /// Each `%` stands for a number that differs between runs or builds.
@@ -89,7 +89,7 @@ fn only_a_code_of_another_version_stays_a_string() {
 #[test]
 fn ids_never_change() {
     assert_eq!(crash("panic: entry 7").id(), "crash-5c06ba");
-    assert_eq!(DistinctFailure::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
+    assert_eq!(Finding::of_answer_kind(FailureKind::StaleRead).id(), "stale-read-d50ebf");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn rewording_a_message_changes_no_id() {
         let [before, after] = ["two nodes disagree", "other words"].map(|message| {
             let undecided = Check::of(name, Verdict::Unknown, message);
             let invalid = failures_of(&[Check::of(name, Verdict::Invalid, message)]);
-            [invalid[0].id(), DistinctFailure::of_undecided(&undecided).id()]
+            [invalid[0].id(), Finding::of_undecided(&undecided).id()]
         });
         assert_eq!(before, after);
     }
@@ -108,22 +108,22 @@ fn rewording_a_message_changes_no_id() {
 #[test]
 fn each_failure_is_listed_once_and_the_gravest_first() {
     let failed = |name| Check::of(name, Verdict::Invalid, "failed");
-    let at = |time, log| DistinctFailure { time: Some(Nanos(time)), ..crash(log) };
+    let at = |time, log| Finding { time: Some(Nanos(time)), ..crash(log) };
     let mut crashes = failed(CheckName::Crashes);
-    crashes.set_failures([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
+    crashes.set_findings([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
     let mut states = failed(CheckName::States);
-    states.set_failures([at(1, "torn")]);
+    states.set_findings([at(1, "torn")]);
     let mut answers = failed(CheckName::Linearizable);
     answers.add_reason(Reason::Broken(Rule::Diverged));
     answers.add_reason(Reason::Broken(Rule::LostWrite));
     // A limit of the harness has excused this check.
     let mut excused = Check::of(CheckName::Programs, Verdict::Unknown, "");
-    excused.set_failures([at(1, "no space")]);
+    excused.set_findings([at(1, "no space")]);
     let checks = vec![failed(CheckName::Recovery), excused, crashes, states, answers];
     let document = VerdictDocument::of("run", checks);
 
     let listed = &document.failures;
-    let text = |DistinctFailure { check, signature, time, outputs, .. }: &DistinctFailure| {
+    let text = |Finding { check, signature, time, outputs, .. }: &Finding| {
         let words = outputs.first().map_or("", |output| &output.pattern);
         format!("{check} {} {words} {:?}", signature.kind, time.map(|time| time.0))
     };
@@ -147,7 +147,7 @@ fn a_stall_after_an_excused_crash_is_listed_beside_other_failures() {
     // A crash that counts explains the stall. An excused one does not.
     for (of_crashes, expected) in [(Verdict::Invalid, "crashes"), (Verdict::Unknown, "recovery")] {
         let mut stall = Check::of(CheckName::Recovery, Verdict::Invalid, "");
-        stall.set_failures([]);
+        stall.set_findings([]);
         let answers = Check::of(CheckName::Linearizable, Verdict::Invalid, "");
         let listed = failures_of(&[answers, Check::of(CheckName::Crashes, of_crashes, ""), stall]);
         let checks = Vec::from_iter(listed.iter().map(|failure| failure.check.as_str()));

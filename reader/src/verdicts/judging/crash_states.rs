@@ -35,8 +35,8 @@ pub fn judge_answers(
     };
 
     let check = match check_workload(workload, &facts, &options, Instant::now(), "") {
-        Ok((check, _)) if check.verdict == Verdict::Valid => return TrialResult::Valid,
-        Ok((check, _)) if check.verdict == Verdict::Invalid => check,
+        Ok((check, _)) if check.verdict() == Verdict::Valid => return TrialResult::Valid,
+        Ok((check, _)) if check.verdict() == Verdict::Invalid => check,
         Ok((check, _)) => return TrialResult::Unknown(check.message),
         Err(failure) => return TrialResult::Unknown(failure.message),
     };

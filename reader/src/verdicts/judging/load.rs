@@ -269,7 +269,7 @@ impl CheckInput {
         self.notes.extend(loaded.warnings(&self.further.damage));
         let stored = verdict.into_iter().flat_map(|verdict| verdict.checks);
         self.further.run_errors = stored
-            .filter(|check| check.is(CheckName::Run) && check.verdict == Verdict::Error)
+            .filter(|check| check.is(CheckName::Run) && check.verdict() == Verdict::Error)
             .collect();
     }
 }

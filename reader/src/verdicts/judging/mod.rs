@@ -37,10 +37,10 @@ use super::checks::power::note_unseen_answers;
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
-use super::failures::DistinctFailure;
+use super::failures::Finding;
 use super::{annotations, checks, migrate};
 use crate::verdicts::{
-    self, Check, CheckName, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation,
+    self, Check, CheckName, Doubt, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation,
 };
 use checker::{Halt, Limits, Order};
 use faults::disk::Confined;
@@ -161,7 +161,7 @@ pub(crate) fn read_and_judge(
 /// Returns an unknown verdict if reading was cut short by the time or memory limit.
 pub(crate) fn unread(path: &Path, name: CheckName, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
     let (message, hint) = why_unread(limits.options, limits.halt()?, "harness check … ");
-    let check = Check { hints: vec![hint], ..Check::of(name, Verdict::Unknown, message) };
+    let check = Check::doubted(name, Doubt::suspicious(message, hint));
     let name = input::name(path);
     let document = VerdictDocument::of(&name, vec![check]);
     let history =
@@ -239,7 +239,9 @@ fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
 /// Returns the verdict document of a run that failed before anything was judged.
 #[must_use]
 pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
-    VerdictDocument::of(run, vec![Check::of(CheckName::Run, Verdict::Error, &failure.message)])
+    let remedy = failure.hints.first().cloned().unwrap_or_default();
+    let doubt = Doubt::suspicious(&failure.message, remedy);
+    VerdictDocument::of(run, vec![Check::doubted(CheckName::Run, doubt)])
 }
 
 /// Writes the verdict, its counterexample and the inventory to the run folder. If there is no counterexample, removes
@@ -372,7 +374,7 @@ fn judge_since(
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
     annotations::add(&mut document, &evidence);
-    document.list_failures();
+    document.sum_up();
     Ok((document, orders))
 }
 
@@ -427,13 +429,13 @@ fn judge_workload(
 
     model::review(&mut check, recorded, options);
     // `--prove` plants violations in a valid history, to see whether the check finds them.
-    let planted = (options.prove && check.verdict == Verdict::Valid).then(|| {
+    let planted = (options.prove && check.verdict() == Verdict::Valid).then(|| {
         let stop = stop(options, Instant::now());
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
 
     check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
-    note_unseen_answers(&mut check, workload.properties().needed_answers, facts.history, &counts);
+    note_unseen_answers(&mut check, workload.properties().needed_answers, &facts);
     Ok(WorkloadResult { check: Some(check), orders, planted, counts, seconds })
 }
 
@@ -555,7 +557,7 @@ pub fn read_comparable_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
 }
 
 /// Returns the failures of a finished run.
-pub fn read_failures(folder: &RunFolder) -> Vec<DistinctFailure> {
+pub fn read_failures(folder: &RunFolder) -> Vec<Finding> {
     read_comparable_verdict(folder).map(|document| document.failures).unwrap_or_default()
 }
 

@@ -2,8 +2,7 @@
 //! may come from anywhere.
 
 use super::{CheckInput, CheckOptions, judge_options, stop};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::{Check, Verdict, VerdictDocument};
+use crate::verdicts::{Check, Doubt, Verdict, VerdictDocument};
 use history::History;
 use records::RunFolder;
 use records::values::exit::Failure;
@@ -11,8 +10,6 @@ use records::values::text::{printable, shell_path};
 use std::time::{Duration, Instant};
 use workloads::{ExternalModel, ModelEffects, Workload};
 
-/// The fact of a check that names its model.
-const MODEL: FactKey<String> = FactKey::new("model");
 /// The time for the effects of a history that is unfinished or not valid. They cannot make its verdict valid.
 const BRIEF_SEARCH: Duration = Duration::from_secs(3);
 
@@ -45,12 +42,15 @@ pub(super) fn missing(recorded: &CheckInput) -> Failure {
 /// Names the model in its check, and warns if a valid history would also be valid with wrong answers.
 pub(super) fn review(check: &mut Check, recorded: &CheckInput, options: &CheckOptions) {
     let Some(model) = recorded.model else { return };
-    check.set(MODEL, model.source().to_owned());
-    if check.verdict == Verdict::Valid {
+    check.details.model = Some(model.source().to_owned());
+    if check.verdict() == Verdict::Valid {
         let stop = stop(options, Instant::now());
         match model.warnings(&recorded.history, &judge_options(options, &stop)) {
             Ok(warnings) => check.warnings.extend(warnings),
-            Err(why) => (check.verdict, check.message) = (Verdict::Unknown, why),
+            Err(why) => check.add_doubt(Doubt::suspicious(
+                why,
+                "`harness help own-model` says what a model must do",
+            )),
         }
     }
 }
@@ -63,7 +63,7 @@ pub(super) fn effects(
 ) -> Option<ModelEffects> {
     // Only a run has a plan, so a history from a file gets no effects.
     let model = recorded.plan.as_ref().and(recorded.model)?;
-    if search?.verdict != Verdict::Valid {
+    if search?.verdict() != Verdict::Valid {
         return Some(brief_effects(model, &recorded.history, options));
     }
     let stop = stop(options, Instant::now());
@@ -83,7 +83,7 @@ pub(super) fn brief_effects(
 
 /// Returns the flag that names the model of a verdict, after a space. Empty if there is no model.
 pub(crate) fn model_flag(document: &VerdictDocument) -> String {
-    let path = document.checks.first().and_then(|check| check.get_str(MODEL));
+    let path = document.checks.first().and_then(|check| check.details.model.as_deref());
     path.map(|path| format!(" --model {}", shell_path(path))).unwrap_or_default()
 }
 

@@ -1,8 +1,7 @@
 //! Loads a run in progress, and asks the checks what it has yet to test.
 
-pub use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
-
 use super::{CheckInput, CheckOptions, find_workload, model};
+use crate::verdicts::Doubt;
 use crate::verdicts::checks::coverage::requested_classes;
 use crate::verdicts::checks::progress;
 use crate::verdicts::evidence::Evidence;
@@ -12,7 +11,7 @@ use history::Nanos;
 use records::plan::OwnWorkload;
 use records::{Observation, Observed, RunFolder};
 
-/// Returns what the run has yet to test. Empty if it has tested enough, or if it cannot become valid.
+/// Returns the doubts that a further turn of the run may clear. Empty if it has tested enough, or if it cannot become valid.
 ///
 /// The caller adds two facts that are not in the files yet: `waiting_since` is when the next round began to wait for a
 /// recovery, and `are_links_unused` says that the nodes never talk to each other.
@@ -21,7 +20,7 @@ pub fn find(
     own_workload: OwnWorkload,
     waiting_since: Option<Nanos>,
     are_links_unused: bool,
-) -> Vec<Shortfall> {
+) -> Vec<Doubt> {
     let Ok(mut recorded) = CheckInput::from_folder(folder) else { return Vec::new() };
     if let Some(plan) = &mut recorded.plan {
         plan.own_workload = own_workload;

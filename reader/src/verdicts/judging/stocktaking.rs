@@ -5,7 +5,7 @@
 
 use super::CheckInput;
 use crate::verdicts::evidence::damage::{Damage, Dependents};
-use crate::verdicts::{CheckName, Verdict, VerdictDocument, fact};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument};
 use history::{History, Outcome};
 use records::event::Phase;
 use records::inventory::Inventory;
@@ -171,14 +171,15 @@ fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u6
         counted.push((folder.history(), invocations + definite_answers));
     }
     for check in &verdict.checks {
-        let count = |key| check.get::<u64>(key).unwrap_or(0);
+        let details = &check.details;
         // An invalid check `states` has had at least one trial that failed.
-        let failed = u64::from(check.verdict == Verdict::Invalid);
+        let failed = u64::from(check.verdict() == Verdict::Invalid);
         counted.push(match check.known_name() {
-            Some(CheckName::States) => {
-                (folder.states(), count(fact::STARTED) + count(fact::UNDECIDED) + failed)
-            }
-            Some(CheckName::Revisions) => (folder.revisions(), count(fact::ANSWERS)),
+            Some(CheckName::States) => (
+                folder.states(),
+                details.started.unwrap_or(0) + details.undecided.unwrap_or(0) + failed,
+            ),
+            Some(CheckName::Revisions) => (folder.revisions(), details.answers.unwrap_or(0)),
             Some(CheckName::Shards) => (folder.shards(), MAY_BE_EMPTY),
             Some(CheckName::Assertions | CheckName::Programs) => (folder.assertions(), 1),
             _ => continue,
@@ -194,7 +195,7 @@ fn lacks_observations(recorded: &CheckInput, verdict: &VerdictDocument) -> bool 
     let facts = recorded.facts(&[], &[], &[]);
     // Only these checks read what is observed during the stop.
     let needs_stop = verdict.checks.iter().any(|check| {
-        check.verdict != Verdict::Valid
+        check.verdict() != Verdict::Valid
             && (check.is(CheckName::Crashes) || check.is(CheckName::Protocol))
     });
     let last_phase = if needs_stop { Phase::Check } else { Phase::Stop };
@@ -202,7 +203,7 @@ fn lacks_observations(recorded: &CheckInput, verdict: &VerdictDocument) -> bool 
     let was_complete = verdict
         .checks
         .iter()
-        .any(|check| check.is(CheckName::Coverage) && check.verdict == Verdict::Valid);
+        .any(|check| check.is(CheckName::Coverage) && check.verdict() == Verdict::Valid);
     let ends_sooner = facts.end().as_seconds() + TOLERANCE_SECONDS < verdict.seconds.run;
     facts.phase(last_phase).is_none() && (was_complete || ends_sooner)
 }

@@ -8,7 +8,7 @@ use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
 use crate::verdicts::checks::coverage::files;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument, fact};
+use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -71,7 +71,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     check.warnings.extend(judged.warnings);
     // Do not advise a weaker isolation level if writes may be lost, because that level would hide the loss.
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {
-        check.remove(fact::ADVISED_LEVEL);
+        check.details.advised_level = None;
     }
 
     let document = document(path, check, &transactions, started);

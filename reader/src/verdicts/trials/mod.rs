@@ -9,7 +9,7 @@ mod onset;
 mod tests;
 
 use super::Reason;
-use super::failures::{DistinctFailure, FailureKind, Gravity, Reach};
+use super::failures::{FailureKind, Finding, Gravity, Reach};
 use onset::Onset;
 use records::RunFolder;
 use serde::{Deserialize, Serialize};
@@ -30,9 +30,9 @@ pub enum TrialOutcome {
 /// A failure that further runs look for.
 #[derive(Clone, Debug)]
 pub struct SoughtFailure {
-    pub failure: DistinctFailure,
+    pub failure: Finding,
     /// The failures of the run that had it.
-    pub beside: Vec<DistinctFailure>,
+    pub beside: Vec<Finding>,
     /// The ids of further failures that other runs had on code with `failure`.
     pub known_ids: BTreeSet<String>,
     /// The classes of faults that must have had an effect.
@@ -42,7 +42,7 @@ pub struct SoughtFailure {
 }
 
 impl SoughtFailure {
-    pub fn new(failure: DistinctFailure, beside: Vec<DistinctFailure>) -> Self {
+    pub fn new(failure: Finding, beside: Vec<Finding>) -> Self {
         Self { failure, beside, known_ids: BTreeSet::new(), needs: BTreeSet::new(), example: None }
     }
 
@@ -77,15 +77,15 @@ impl SoughtFailure {
     /// Returns whether `other`, which a later run has, may be this failure in another form. An edit can give a crash
     /// another message, or turn it into a stall or a wrong answer. So only a failure that was seen on code with this
     /// one is known to be a different one.
-    pub fn may_have_become(&self, other: &DistinctFailure) -> bool {
+    pub fn may_have_become(&self, other: &Finding) -> bool {
         let is_beside = self.beside.iter().any(|seen| seen.signature == other.signature);
         let is_untold = other.signature.kind.is_untold() || !other.may_belong_to.is_empty();
         let is_ambiguous = is_untold && self.may_be_hidden_by(other);
         self.is_new(other) || (is_ambiguous && !is_beside)
     }
 
-    fn is_new(&self, other: &DistinctFailure) -> bool {
-        let is_beside = |seen: &DistinctFailure| {
+    fn is_new(&self, other: &Finding) -> bool {
+        let is_beside = |seen: &Finding| {
             seen.among(slice::from_ref(other)).or(other.among(slice::from_ref(seen))).is_some()
         };
         !self.beside.iter().any(is_beside) && !self.known_ids.contains(&other.id())
@@ -101,7 +101,7 @@ impl SoughtFailure {
     }
 
     /// A neighbour that was listed beside the failure does not stand for it.
-    fn is_among(&self, found: &[DistinctFailure]) -> bool {
+    fn is_among(&self, found: &[Finding]) -> bool {
         let mut found = found.to_vec();
         found.retain(|seen| {
             seen.signature == self.failure.signature
@@ -111,7 +111,7 @@ impl SoughtFailure {
     }
 
     /// Returns whether the failure may go unseen beside `other`, or may be `other` under another signature.
-    fn may_be_hidden_by(&self, other: &DistinctFailure) -> bool {
+    fn may_be_hidden_by(&self, other: &Finding) -> bool {
         let sought = &self.failure;
         match (sought.gravity, other.gravity) {
             _ if other.may_belong_to.contains(&sought.signature.kind) => true,
@@ -134,7 +134,7 @@ impl SoughtFailure {
     fn is_tested_throughout(&self, run: &Reach) -> bool {
         let sought = &self.failure;
         // The failure has shown beside the crashes of its own run, so only new ones count.
-        let halts_before = |other: &DistinctFailure| {
+        let halts_before = |other: &Finding| {
             let is_earlier = match (other.time, sought.time) {
                 (Some(other), Some(sought)) => other < sought,
                 // Without a time, assume the worst.

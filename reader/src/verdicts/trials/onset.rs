@@ -1,8 +1,8 @@
 //! How far a run had come when a failure showed. A replay that comes further has tested for that failure, even if another
 //! bug then kills its cluster.
 
-use crate::verdicts::Verdict;
-use crate::verdicts::failures::{DistinctFailure, Gravity};
+use crate::verdicts::Check;
+use crate::verdicts::failures::{Finding, Gravity};
 use crate::verdicts::judging::{self, CheckInput};
 use faults::{PowerLoss, Receipt};
 use history::{Nanos, Outcome};
@@ -19,7 +19,7 @@ pub(super) enum Onset {
 
 impl Onset {
     /// Returns `None` unless the failure showed during the work. Nothing stands in for the final reads.
-    pub(super) fn read(run: &RunFolder, failure: &DistinctFailure) -> Option<Self> {
+    pub(super) fn read(run: &RunFolder, failure: &Finding) -> Option<Self> {
         // A stall shows only long after its first sign, and a crash may hide it.
         if failure.gravity == Gravity::Stall {
             return None;
@@ -33,11 +33,9 @@ impl Onset {
     }
 
     /// Returns whether the replay in `run` decided the check of `failure`, and came far enough before other failures.
-    pub(super) fn is_outlasted(&self, run: &RunFolder, failure: &DistinctFailure) -> bool {
+    pub(super) fn is_outlasted(&self, run: &RunFolder, failure: &Finding) -> bool {
         let Some(replay) = judging::read_verdict(run) else { return false };
-        let is_decided = failure.check_in(&replay).is_some_and(|check| {
-            matches!(check.verdict, Verdict::Valid | Verdict::Invalid) && check.unknown.is_empty()
-        });
+        let is_decided = failure.check_in(&replay).is_some_and(Check::is_decided);
         if !is_decided || !replay.is_final() {
             return false;
         }
@@ -75,12 +73,7 @@ pub(super) struct LiveOnset {
 }
 
 impl LiveOnset {
-    fn read(
-        run: &RunFolder,
-        recorded: CheckInput,
-        failure: &DistinctFailure,
-        sign: Nanos,
-    ) -> Option<Self> {
+    fn read(run: &RunFolder, recorded: CheckInput, failure: &Finding, sign: Nanos) -> Option<Self> {
         let CheckInput { mut receipts, observations, history, .. } = recorded;
         let heal = Observed::Phase { phase: Phase::Heal };
         // A failure has an onset only if it showed before the run began to heal.
@@ -102,7 +95,7 @@ impl LiveOnset {
     }
 
     /// Returns whether a replay came far enough before the `others` of its failures halted it.
-    fn is_outlasted(&self, recorded: &CheckInput, others: &[DistinctFailure]) -> bool {
+    fn is_outlasted(&self, recorded: &CheckInput, others: &[Finding]) -> bool {
         let halts = others.iter().filter(|other| other.halts_faults());
         let halt = halts.map(|halt| halt.time.unwrap_or_default()).min();
         let last = recorded.history.operations.last().map(|operation| operation.invoked);

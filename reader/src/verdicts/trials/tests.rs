@@ -7,7 +7,7 @@ use crate::verdicts::{Check, RaftRule, Verdict, VerdictDocument};
 
 /// Parses a kind, and its error after a colon. It may end in `+` if the cluster had all resting keys, in `!` if it came before all others,
 /// and in `?` if a repeated change would explain it.
-fn failure(text: &str) -> DistinctFailure {
+fn failure(text: &str) -> Finding {
     let kind = text.trim_end_matches(['+', '!', '?']);
     let (kind, error) = kind.split_once(':').unwrap_or((kind, ""));
     let (check, gravity) = match kind {
@@ -17,16 +17,16 @@ fn failure(text: &str) -> DistinctFailure {
         _ => ("linearizable", Gravity::WrongAnswer),
     };
     let signature = match kind {
-        "crash" => DistinctFailure::of_output(&[format!("FATAL {error}")]).signature,
+        "crash" => Finding::of_output(&[format!("FATAL {error}")]).signature,
         _ => Signature::new(kind.to_owned().into(), error),
     };
-    DistinctFailure {
+    Finding {
         check: check.into(),
         faults_before: ["kill".into()].into(),
         has_all_resting_keys: text.ends_with('+'),
         may_belong_to: Vec::from_iter(text.ends_with('?').then_some(FailureKind::AppliedTwice)),
         time: Some(history::Nanos(if text.ends_with('!') { 1 } else { 9 })),
-        ..DistinctFailure::new(signature, gravity, kind)
+        ..Finding::new(signature, gravity, kind)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Counts that the observations of a run contain.
 
+use history::Nanos;
 use serde::{Deserialize, Serialize};
 
 /// A node's event counters since its process started.
@@ -27,6 +28,15 @@ pub struct CallerStats {
     pub p50_us: u32,
     /// The 99th percentile of the response times, in microseconds.
     pub p99_us: u32,
+}
+
+/// A request that was sent again after its operation had ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateSending {
+    /// When the operation was invoked, which tells it from all others.
+    pub invoked: Nanos,
+    /// How long after the end of the operation the repeat began and ended.
+    pub after: [Nanos; 2],
 }
 
 /// How a store has met the requests that clients sent again.

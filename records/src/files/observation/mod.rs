@@ -7,7 +7,7 @@
 mod counts;
 mod crash;
 
-pub use counts::{CallerStats, Counters, RepeatCounts};
+pub use counts::{CallerStats, Counters, LateSending, RepeatCounts};
 pub use crash::{Crash, CrashKind, RecordedStatus};
 
 use crate::event::Phase;
@@ -317,6 +317,9 @@ pub enum Observed {
     Repeats {
         /// The repeats of the whole work.
         counts: RepeatCounts,
+        /// The first requests that were sent again after their operations had ended.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        late: Vec<LateSending>,
     },
     /// The healed cluster was asked for resting keys, through every node that serves. No fault came in between.
     Asked {

@@ -1,12 +1,12 @@
 //! Notices where nodes touch a limit of the harness, such as a file or a connection that no fault can reach.
 //!
 //! Servers keep logs, sockets and process IDs outside `{data}`, which is harmless. A file there holds *data* only if it
-//! changes while its node serves, and is read after a power loss. Its time of access shows that.
+//! changes while its node serves, and is read after a power loss.
 
+use crate::reads::ReadWatch;
 use crate::{Deployment, NodeEvent};
 use faults::disk::{Confined, DiskCommand, Limitation, WatchCommand};
 use history::{Nanos, NodeId};
-use nix::sys::statvfs::{FsFlags, fstatvfs};
 use records::disks::DiskNote;
 use records::limits::{Limit, LimitNote};
 use records::{NODE_ASSERTIONS, node_ring, shared_folder};
@@ -33,11 +33,10 @@ pub(crate) struct OutsideFiles {
     watched: BTreeMap<NodeId, Vec<WatchedFile>>,
 }
 
-/// A file that a power loss has spared. It is kept open, because the node may read it and then replace it.
+/// A file that a power loss has spared.
 struct WatchedFile {
     path: PathBuf,
-    file: File,
-    accessed: SystemTime,
+    reads: ReadWatch,
     spared: Nanos,
 }
 
@@ -45,20 +44,11 @@ impl WatchedFile {
     fn new(path: PathBuf, spared: Nanos) -> std::io::Result<Self> {
         let file = File::open(&path)?;
         let about = file.metadata()?;
-        // The kernel dates only the first read after a change. Only the owner of a file may take that back.
+        // The kernel dates only the first mapping after a change. Only the owner of a file may take that back.
         if about.accessed()? > about.modified()? {
             let _ = file.set_times(FileTimes::new().set_accessed(UNIX_EPOCH));
         }
-        Ok(Self { accessed: file.metadata()?.accessed()?, path, file, spared })
-    }
-
-    /// Where the file system dates no reads, it suffices that the file is among the `readable` ones of the node.
-    fn is_read(&self, readable: impl Fn() -> Vec<PathBuf>) -> bool {
-        if fstatvfs(&self.file).is_ok_and(|mount| mount.flags().contains(FsFlags::ST_NOATIME)) {
-            return readable().contains(&self.path);
-        }
-        let accessed = self.file.metadata().and_then(|about| about.accessed());
-        accessed.is_ok_and(|time| time != self.accessed)
+        Ok(Self { reads: ReadWatch::new(file)?, path, spared })
     }
 }
 
@@ -81,8 +71,13 @@ impl Deployment {
     /// Returns a note if a file was read that a power loss had spared. The note has the time of that loss.
     pub fn outside_data(&self, node: NodeId) -> Option<LimitNote> {
         let outside = self.inner.outside.lock();
-        let readable = || self.open_files(node, libc::S_IRUSR);
-        let read = outside.watched.get(&node)?.iter().find(|file| file.is_read(readable))?;
+        let watched = outside.watched.get(&node).filter(|files| !files.is_empty())?;
+        let processes = self.launcher().processes(node).into_iter();
+        let maps = String::from_iter(
+            processes.flat_map(|pid| fs::read_to_string(format!("/proc/{pid}/maps"))),
+        );
+        let is_mapped = |path: &Path| maps.contains(&format!(" {}\n", path.display()));
+        let read = watched.iter().find(|file| file.reads.is_read() || is_mapped(&file.path))?;
         // The data folder is `RUN/nodes/NODE/data`.
         let run = self.inner.settings.nodes.get(&node)?.data.ancestors().nth(3)?;
         let path = read.path.strip_prefix(run).unwrap_or(&read.path).display();
@@ -174,7 +169,7 @@ impl Deployment {
             paths.extend(entries.into_iter().map(|(path, _)| folder.join(path)));
         }
         let records = ["log", "log.times", "marks", "clock"].map(|name| data.with_file_name(name));
-        // Polled files are left out, because the time of access does not show who has read a file.
+        // Polled files are left out, because the kernel does not say who has read a file.
         let polled = match (self.tested_system().lifecycle(), self.inner.spec(node)) {
             (Some(lifecycle), Ok(spec)) => lifecycle.polled_names(&spec),
             _ => Vec::new(),
@@ -256,7 +251,7 @@ mod tests {
         fs::read(&block).unwrap();
         fs::remove_file(&block).unwrap();
 
-        let are_read = watched.iter().map(|file| file.is_read(|| vec![block.clone()]));
+        let are_read = watched.iter().map(|file| file.reads.is_read());
         assert_eq!(
             Vec::from_iter(are_read),
             [true, false],

@@ -5,6 +5,7 @@
 
 use super::service::EARLY_RESTART_LIMIT;
 use crate::launcher::{ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step};
+use crate::reads::{ReadWatch, unnoticed};
 use crate::supervisor::Supervisor;
 use crate::supervisor::confinement::{Confinement, SIGNAL_BASE};
 use crate::traffic::{self, Traffic};
@@ -15,7 +16,6 @@ use faults::disk::{StateCommand, StateReply, WatchCommand};
 use faults::netns::VOLATILE_FOLDERS;
 use history::NodeId;
 use nix::errno::Errno;
-use nix::sys::statvfs::{FsFlags, fstatvfs};
 use records::crash_states::StateFolder;
 use records::{node_work_folder, shared_folder};
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ pub struct SandboxServer<'a> {
 
 /// What the live node has changed outside its data folder since a state, each with its copy if that is watched.
 #[derive(Default)]
-pub struct LaterChanges(Vec<(PathBuf, Option<File>)>);
+pub struct LaterChanges(Vec<(PathBuf, Option<ReadWatch>)>);
 
 impl Sandbox {
     /// The error says why this run cannot have a sandbox.
@@ -364,7 +364,8 @@ impl LaterChanges {
                 };
                 let mut copy = target.create()?;
                 if let Ok(file) = open_unnoticed(&source) {
-                    copied_bytes += io::copy(&mut file.take(limit), &mut copy)?;
+                    copied_bytes +=
+                        unnoticed(&file, |file| io::copy(&mut file.take(limit), &mut copy))?;
                 }
                 copy
             } else {
@@ -380,10 +381,9 @@ impl LaterChanges {
 
             copy_attributes(&metadata, &copy)?;
             if has_changed(&source, since) {
-                let shows_reads =
-                    metadata.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
-                let is_watched = shows_reads && self.0.len() < WATCHED_LIMIT;
-                let watched_copy = if is_watched { Some(File::open(target.path())?) } else { None };
+                let is_watched = metadata.is_file() && self.0.len() < WATCHED_LIMIT;
+                let watched_copy =
+                    is_watched.then(|| ReadWatch::new(File::open(target.path())?)).transpose()?;
                 self.0.push((source, watched_copy));
             }
         }
@@ -393,8 +393,7 @@ impl LaterChanges {
 
     /// Returns a path whose later content the server may have seen.
     pub fn used(&self) -> Option<&Path> {
-        let is_unread = |copy: &File| copy.metadata().is_ok_and(|about| about.atime() == 0);
-        let used = self.0.iter().find(|(_, copy)| !copy.as_ref().is_some_and(is_unread));
+        let used = self.0.iter().find(|(_, copy)| copy.as_ref().is_none_or(ReadWatch::is_read));
         used.map(|(path, _)| path.as_path())
     }
 }
@@ -409,7 +408,7 @@ fn open_unnoticed(path: &Path) -> io::Result<File> {
 fn copy_attributes(original: &fs::Metadata, copy: &File) -> io::Result<()> {
     fchown(copy, Some(original.uid()), Some(original.gid()))?;
     copy.set_permissions(Permissions::from_mode(original.mode() & 0o777))?;
-    // The first read of the copy updates its access time, which `LaterChanges::used` looks at.
+    // The first mapping of the copy updates its access time, which a `ReadWatch` looks at.
     copy.set_times(FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(original.modified()?))
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let missing = VerdictDocument::provisional(&inputs.run);
     let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
     let headline = explanation::headline(verdict);
-    let broken = verdict.gravest_check().filter(|check| check.verdict == Verdict::Invalid);
+    let broken = verdict.gravest_check().filter(|check| check.verdict() == Verdict::Invalid);
     let violations = violation::panels(verdict, history, clock);
     let proofs = proof_indexes(&violations);
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
@@ -129,7 +129,7 @@ fn end(inputs: &Inputs) -> u64 {
 fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     let coverage = &verdict.coverage;
     let has_counts =
-        |check: &Check| check.is(CheckName::Coverage) && check.verdict == Verdict::Valid;
+        |check: &Check| check.is(CheckName::Coverage) && check.verdict() == Verdict::Valid;
 
     let mut facts = Vec::new();
     if coverage.faults.is_empty() || !verdict.checks.iter().any(has_counts) {

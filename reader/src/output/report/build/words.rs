@@ -5,7 +5,7 @@ use crate::output::exhibits;
 use crate::output::report::load::Inputs;
 use crate::output::report::page::{Fact, Page};
 use crate::output::terminal::status::{count, thousands};
-use crate::verdicts::{OutcomeCounts, Verdict};
+use crate::verdicts::{Check, OutcomeCounts, Verdict};
 use records::plan::{PROGRAMS, PlanRecord};
 
 pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
@@ -95,8 +95,8 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
         Verdict::Invalid => "No correct system behaves like this.",
     };
 
-    let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
-    let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
+    let deciding = page.checks.iter().filter(|check| check.verdict() == page.verdict);
+    let hints = deciding.flat_map(Check::remedies).map(|hint| format!("Hint: {hint}"));
     // Beside the exhibits of a failure, only the hints are shown. The figures would distract from the evidence.
     if !exhibits::stored(&page.checks).is_empty() {
         return hints.collect();

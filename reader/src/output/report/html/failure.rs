@@ -105,7 +105,7 @@ pub(super) fn checks(page: &Page) -> Markup {
     let ShownChecks { rows, warnings, skipped } = ShownChecks::new(&page.checks);
     let rows = html! {
         @for check in &rows {
-            tr { td { (printable(check.title())) } td { (badge(check.verdict)) } td { (finding(check)) } }
+            tr { td { (printable(check.title())) } td { (badge(check.verdict())) } td { (finding(check)) } }
         }
     };
     let shown = page.violations.first().map(indexes).unwrap_or_default();
@@ -149,11 +149,11 @@ fn finding(check: &Check) -> Markup {
     });
     let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
-    let untested = check.untested_durability().map(|text| format!("Not tested: {text}"));
-    let unreached = check.unreached(true).map(|text| format!("Not seen: {text}"));
+    let untested = check.left_out().into_iter().map(|text| format!("Not tested: {text}"));
+    let doubts = check.further_doubts().into_iter().map(|doubt| format!("Doubt: {}", doubt.text));
     let leads = check.leads().map(|text| format!("Lead: {text}"));
     let notes =
-        warnings.chain(leads).chain(untested).chain(unreached).chain(undecided).chain(strongest);
+        doubts.chain(warnings).chain(leads).chain(untested).chain(undecided).chain(strongest);
     html! { (prose(&check.message)) (paragraphs("note", notes)) }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::output::log_text::seconds;
 use crate::output::report::markup::table;
-use crate::verdicts::checks::raft::{PROOFS, RULES, RaftProof, SUSPICIONS};
+use crate::verdicts::checks::raft::RaftProof;
 use crate::verdicts::{Check, CheckName};
 use history::NodeId;
 use maud::{Markup, html};
@@ -19,10 +19,10 @@ pub(super) fn section(checks: &[Check]) -> Markup {
         return html! {};
     };
 
-    let proofs = check.get(PROOFS).unwrap_or_default();
-    let suspicions = check.get(SUSPICIONS).unwrap_or_default();
+    let proofs = check.details.proofs.clone();
+    let suspicions = check.details.suspicions.clone();
     let rows = html! {
-        @for (rule, coverage) in check.get(RULES).unwrap_or_default() {
+        @for (rule, coverage) in check.details.rules.clone() {
             @let result = match &coverage.left_out {
                 _ if proofs.iter().any(|proof| proof.rule == rule) => "broken".to_owned(),
                 _ if suspicions.iter().any(|proof| proof.rule == rule) => "broken if a guess is right".to_owned(),
@@ -40,7 +40,7 @@ pub(super) fn section(checks: &[Check]) -> Markup {
             @for proof in &proofs { (drawing(proof)) }
             @if !suspicions.is_empty() {
                 p { "These messages break a rule only if a guess is right:" }
-                ul { @for hint in &check.hints { li { (printable(hint)) } } }
+                ul { @for hint in check.remedies() { li { (printable(hint)) } } }
                 @for suspicion in &suspicions { (drawing(suspicion)) }
             }
             (table(&["rule", "messages judged", "result"], rows))

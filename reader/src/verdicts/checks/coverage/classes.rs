@@ -1,74 +1,112 @@
-//! Counts the classes that `--faults all` has tested. Names those that it omits, and those for which a run without
-//! `--time` goes on.
+//! Says which classes of faults a run has tested. Each class that the user named or the run chose must be tested.
 
 use super::Conditions;
-use super::optional::{are_awaited, is_of_all};
-use super::parts::summary;
-use crate::verdicts::causes::advice::cannot_matter;
-use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::{Check, Verdict, VerdictDocument};
-use faults::class_name;
-use records::plan::{Omission, OmissionCause, PlanRecord};
-use serde::{Deserialize, Serialize};
+use crate::verdicts::causes::advice::{self, cannot_matter};
+use crate::verdicts::checks::replicas::listed;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, ClassCounts, Doubt, Subject, Turn, Verdict, VerdictDocument};
+use faults::Round;
+use records::Observation;
+use records::plan::{Omission, OmissionCause, Pacing, PlanRecord};
 use std::collections::BTreeMap;
-
-/// The fact of the check `coverage` with the counts.
-const CLASSES: FactKey<ClassCounts> = FactKey::new("classes");
-/// The fact of the check `coverage` that repeats its warnings about classes that the machine cannot inject.
-const UNAVAILABLE: FactKey<Vec<String>> = FactKey::new("unavailable");
-/// The fact of the check `coverage` by which a night adds up its runs. Absent if the check lacks more than classes.
-pub(in crate::verdicts) const CLASS_TESTS: FactKey<ClassTests> = FactKey::new("class_tests");
-
-/// Which of its classes a run has tested.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClassTests {
-    pub tested: Vec<String>,
-    /// The other classes of the plan, and those that it leaves to other seeds.
-    pub untested: Vec<String>,
-    /// The untested classes that were requested.
-    pub missing: Vec<String>,
-}
-
-impl ClassTests {
-    pub(super) fn new(plan: &PlanRecord, conditions: &Conditions<'_>, has_failover: bool) -> Self {
-        let (tested, mut untested): (Vec<_>, Vec<_>) =
-            plan.faults.iter().cloned().partition(|class| {
-                is_tested(class, plan, conditions)
-                    && (has_failover || class != class_name::PARTITION)
-            });
-        let mut missing = conditions.facts.requested.to_vec();
-        missing.retain(|class| !tested.contains(class));
-        let undrawn = plan.omitted.iter().filter(|class| class.is_left_to_other_seeds());
-        untested.extend(undrawn.map(|class| class.fault.clone()));
-        Self { tested, untested, missing }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct ClassCounts {
-    tested: usize,
-    available: usize,
-}
 
 impl VerdictDocument {
     /// Says how many classes a pass with `--faults all` has tested.
     pub(crate) fn tested_classes(&self) -> Option<String> {
-        let counts = self.checks.iter().find_map(|check| check.get(CLASSES))?;
+        let counts = self.checks.iter().find_map(|check| check.details.classes)?;
         let text = format!("{} of {} fault classes tested", counts.tested, counts.available);
         (self.verdict == Verdict::Valid).then_some(text)
     }
 
-    /// Says which classes the run has tested. Returns `None` if anything else is undecided.
-    pub fn class_tests(&self) -> Option<ClassTests> {
-        let is_decided = |check: &Check| matches!(check.verdict, Verdict::Valid | Verdict::Invalid);
-        let tests = self.checks.iter().find_map(|check| check.get(CLASS_TESTS))?;
-        self.checks.iter().all(|check| is_decided(check) || check.has(CLASS_TESTS)).then_some(tests)
-    }
-
     /// Says which classes the machine could not inject, and why.
     pub fn unavailable_classes(&self) -> Vec<String> {
-        self.checks.iter().find_map(|check| check.get(UNAVAILABLE)).unwrap_or_default()
+        self.checks.iter().flat_map(|check| check.details.unavailable.clone()).collect()
+    }
+
+    /// Returns the classes of `--faults all` that the run did not choose.
+    pub fn unchosen_classes(&self) -> Vec<String> {
+        self.checks.iter().flat_map(|check| check.details.left_to_other_seeds.clone()).collect()
+    }
+}
+
+/// Returns the classes of faults that the run had to test.
+pub(crate) fn requested_classes(
+    plan: Option<&PlanRecord>,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> Vec<String> {
+    let Some(plan) = plan else { return Vec::new() };
+    let mut can_matter = plan.faults.clone();
+    can_matter.retain(|class| !cannot_matter(class, injections, observations));
+    // The run takes back its own choice. But nodes that fail over must talk to each other, so their silence is no excuse.
+    let is_own_choice = plan.pacing.may_omit || is_of_all(plan);
+    let is_taken_back = is_own_choice && plan.pacing.failover.is_none() && !can_matter.is_empty();
+    if is_taken_back { can_matter } else { plan.faults.clone() }
+}
+
+/// Returns whether the plan was drawn for `--faults all`. Only these rounds can be fast, and then have no pacing.
+fn is_of_all(plan: &PlanRecord) -> bool {
+    let Pacing { may_omit, fits_classes, scales_rounds, .. } = plan.pacing;
+    let is_drawn = plan.rounds.iter().any(|round| round.name != Round::WRITTEN);
+    is_drawn && plan.swarm.is_empty() && (may_omit || !fits_classes && !scales_rounds)
+}
+
+/// Notes each requested class as tested, or adds a doubt. A run without operations has no `conditions`.
+pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, conditions: Option<&Conditions<'_>>) {
+    let of_class =
+        |class: &str| Vec::from_iter(facts.injections.iter().filter(|fault| fault.fault == class));
+    let unplayed = facts.requested.iter().filter(|class| of_class(class).is_empty());
+    let unplayed = listed(unplayed.cloned()).replace(" and ", " or ");
+
+    for class in facts.requested {
+        let faults = of_class(class);
+        let subject = Subject::Fault(class.clone());
+        let (text, remedy) = if faults.is_empty() {
+            (format!("no {unplayed} was injected"), Doubt::MORE_TIME.to_owned())
+        } else if let Some(whys) =
+            Option::<Vec<_>>::from_iter(faults.iter().map(|it| it.ineffective.as_ref()))
+        {
+            let no_effect = || format!("no {class} had an effect ({})", whys[0]);
+            (
+                failed_command(facts, class).unwrap_or_else(no_effect),
+                advice::for_class(facts, class),
+            )
+        } else if let Some(text) = conditions.and_then(|conditions| conditions.untested(class)) {
+            (text, advice::MORE_WORK.to_owned())
+        } else {
+            check.tested.insert(subject);
+            continue;
+        };
+        check.add_doubt(
+            Doubt::untested(subject, text, remedy).with_turn(Turn::Round(Some(class.clone()))),
+        );
+    }
+    check.add_doubts(conditions.into_iter().flat_map(Conditions::doubts));
+}
+
+/// Quotes the first command of a class that failed.
+pub(super) fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
+    let mut faults = facts.injections.iter().filter(|fault| fault.fault == class);
+    let failure = faults.find_map(|fault| fault.command_failure.as_ref())?;
+    Some(format!("a command of {class} failed: {failure}"))
+}
+
+/// Counts the tested classes, and names those that the plan leaves out.
+pub(super) fn count(check: &mut Check, plan: &PlanRecord) {
+    let unavailable = Vec::from_iter(omitted_by_reason(plan).iter().filter_map(machine_warning));
+    check.warnings.extend_from_slice(&unavailable);
+    check.details.unavailable = unavailable;
+    let unchosen = plan.omitted.iter().filter(|class| class.is_left_to_other_seeds());
+    check.details.left_to_other_seeds = unchosen.map(|class| class.fault.clone()).collect();
+
+    if is_of_all(plan) {
+        let is_tested = |subject: &&Subject| {
+            matches!(subject, Subject::Fault(_))
+                && check.doubts.iter().all(|doubt| doubt.subject() != Some(subject))
+        };
+        let tested = check.tested.iter().filter(is_tested).count();
+        let missed = plan.omitted.iter().filter(|class| class.fits_system()).count();
+        check.details.classes = Some(ClassCounts { tested, available: plan.faults.len() + missed });
     }
 }
 
@@ -88,45 +126,4 @@ pub(crate) fn omitted_by_reason(plan: &PlanRecord) -> Vec<Omission> {
 pub(crate) fn machine_warning(omitted: &Omission) -> Option<String> {
     let OmissionCause::Unavailable(why) = &omitted.cause else { return None };
     Some(format!("{} cannot be tested: {why}", omitted.fault))
-}
-
-fn is_tested(class: &str, plan: &PlanRecord, conditions: &Conditions<'_>) -> bool {
-    let faults = conditions.facts.injections.iter();
-    let mut effective = faults.filter(|fault| fault.fault == class && fault.ineffective.is_none());
-    effective.any(|fault| plan.has_only_programs() || conditions.unmet(fault).is_none())
-}
-
-pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Check {
-    let mut check = summary("");
-    for warning in omitted_by_reason(plan).iter().filter_map(machine_warning) {
-        check.push(UNAVAILABLE, warning.clone());
-        check.warnings.push(warning);
-    }
-    if is_of_all(plan) {
-        let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
-        let missed = plan.omitted.iter().filter(|class| class.fits_system()).count();
-        check.set(CLASSES, ClassCounts { tested, available: plan.faults.len() + missed });
-    }
-    check
-}
-
-/// Returns a shortfall for each untested class for which the run goes on.
-pub(in crate::verdicts) fn awaited(
-    plan: &PlanRecord,
-    conditions: &Conditions<'_>,
-) -> Vec<Shortfall> {
-    if !are_awaited(plan) {
-        return Vec::new();
-    }
-    let facts = conditions.facts;
-    let open = Vec::from_iter(plan.faults.iter().map(String::as_str).filter(|class| {
-        !is_tested(class, plan, conditions)
-            && !cannot_matter(class, facts.injections, facts.observations)
-    }));
-    let text = format!("there was no test of {}", open.join(", "));
-    let shortfall = |class: &str| Shortfall {
-        remedy: Remedy::OptionalRound(class.to_owned()),
-        text: text.clone(),
-    };
-    open.into_iter().map(shortfall).collect()
 }

@@ -4,10 +4,10 @@
 //! are: `survives`, `survives_damage`, and the bounds for clocks. `durable` and `survives_downgrade` need more.
 //! `consistency` and `recovery_limit` do not depend on a class, and the checks `power` and `recovery` ask for their evidence.
 
-use super::optional::are_optional;
 use super::writes::WriteTrace;
-use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
+use crate::verdicts::causes::advice::MORE_WORK;
 use crate::verdicts::evidence::facts::{Facts, Injection, completed};
+use crate::verdicts::{Doubt, Subject, Turn};
 use checker::registers::Model;
 use faults::{Capability, Fault, OwnClass, Receipt, Round, Upgrade, registry};
 use history::{Nanos, Operation};
@@ -46,7 +46,7 @@ pub(in crate::verdicts) struct Conditions<'a> {
     pub(super) properties: Properties,
     pub(super) plan: Option<&'a PlanRecord>,
     writes: WriteTrace<'a>,
-    is_refuted: bool,
+    pub(super) is_refuted: bool,
 }
 
 impl<'a> Conditions<'a> {
@@ -66,29 +66,26 @@ impl<'a> Conditions<'a> {
         Self { facts, receipts, properties, plan, writes, is_refuted }
     }
 
-    /// Returns why the run cannot be valid, although each class had an effect.
-    pub(super) fn shortfalls(&self) -> Vec<Shortfall> {
-        let mut lacks = self.untested_classes();
-        // If the user has not asked for any particular class, only a shortfall of every class counts.
-        if self.plan.is_some_and(are_optional) && lacks.len() < self.facts.requested.len() {
-            lacks.clear();
-        }
-        if lacks.is_empty() {
-            lacks.extend(self.without_faults().or_else(|| self.untested_outage()));
-            lacks.extend(self.untested_downgrade());
-        }
-        lacks
+    /// Says what the last fault of a class lacks, unless one with an effect meets its condition.
+    ///
+    /// A schedule with an outage asks for a test of durability. Crashes of single nodes cannot stand in for it.
+    pub(super) fn untested(&self, class: &str) -> Option<String> {
+        let is_written = self
+            .plan
+            .is_some_and(|plan| plan.rounds.iter().all(|round| round.name == Round::WRITTEN));
+        let effective = self
+            .facts
+            .injections
+            .iter()
+            .filter(|fault| fault.fault == class && fault.ineffective.is_none());
+        let outages = self.outages().filter(|outage| is_written && outage.fault == class);
+        self.last_unmet(effective).or_else(|| self.last_unmet(outages))
     }
 
-    /// Returns the requested classes that had an effect, but never met their condition.
-    pub(super) fn untested_classes(&self) -> Vec<Shortfall> {
-        let of_class = |class: &String| {
-            let faults = self.facts.injections.iter();
-            self.untested(
-                faults.filter(|fault| fault.fault == *class && fault.ineffective.is_none()),
-            )
-        };
-        self.facts.requested.iter().filter_map(of_class).collect()
+    /// Returns the doubts that no single fault can clear.
+    pub(super) fn doubts(&self) -> impl Iterator<Item = Doubt> {
+        let doubts = self.without_faults().into_iter().chain(self.untested_downgrade());
+        doubts.map(|doubt| doubt.with_turn(Turn::Patience))
     }
 
     /// Returns the crashes of all nodes at once. One that lost no bytes counts too, because all data may have been synced.
@@ -127,7 +124,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Says why a wrong system could have passed this fault unnoticed. Returns `None` if the fault counts as tested.
-    pub(super) fn unmet(&self, fault: &Injection) -> Option<String> {
+    fn unmet(&self, fault: &Injection) -> Option<String> {
         let Injection { fault: class, start, end, .. } = fault;
         let writes = &self.writes;
         let is_outage = self.is_outage(fault);
@@ -174,30 +171,13 @@ impl<'a> Conditions<'a> {
     }
 
     /// Returns what the last of these faults lacks, unless one of them meets its condition.
-    fn untested(&self, faults: impl Iterator<Item = &'a Injection>) -> Option<Shortfall> {
-        let mut last = None;
-        for fault in faults {
-            let remedy = Remedy::Round(Some(fault.fault.clone()));
-            let text = self.unmet(fault)?;
-            last = Some(Shortfall { text, remedy });
-        }
-        last
+    fn last_unmet(&self, faults: impl Iterator<Item = &'a Injection>) -> Option<String> {
+        Option::<Vec<_>>::from_iter(faults.map(|fault| self.unmet(fault)))?.pop()
     }
 
-    /// A schedule with an outage asks for a test of durability. Crashes of single nodes cannot stand in for it.
-    fn untested_outage(&self) -> Option<Shortfall> {
-        let is_written = self.plan?.rounds.iter().all(|round| round.name == Round::WRITTEN);
-        if !is_written {
-            return None;
-        }
-        let of_class =
-            |class: &String| self.untested(self.outages().filter(|outage| outage.fault == *class));
-        self.facts.requested.iter().find_map(of_class)
-    }
-
-    /// Returns a shortfall if nothing was written between the upgrade and the downgrade. The claim `survives_downgrade`
+    /// Returns a doubt if nothing was written between the upgrade and the downgrade. The claim `survives_downgrade`
     /// is tested only if the old variant meets data that the new variant has written.
-    fn untested_downgrade(&self) -> Option<Shortfall> {
+    fn untested_downgrade(&self) -> Option<Doubt> {
         let steps = self
             .receipts
             .iter()
@@ -206,16 +186,21 @@ impl<'a> Conditions<'a> {
             steps.partition(|step| Upgrade::is_downgrade(&step.how));
         let upgraded = forth.iter().filter_map(|step| step.healed).min()?;
         let downgraded = back.iter().filter_map(|step| step.in_effect).max()?;
-        let text = "no write was acknowledged between the upgrade and the downgrade".to_owned();
+        let text = "no write was acknowledged between the upgrade and the downgrade";
         (!self.writes.has_write(upgraded, downgraded))
-            .then_some(Shortfall { text, remedy: Remedy::Patience })
+            .then(|| Doubt::untested(Subject::Fault(Upgrade.name().to_owned()), text, MORE_WORK))
     }
 
     /// A replayed plan may have left out every class of `--faults all`.
-    fn without_faults(&self) -> Option<Shortfall> {
-        let text = "faults were asked for, but none was injected".to_owned();
-        (self.facts.injections.is_empty() && !self.plan?.omitted.is_empty())
-            .then_some(Shortfall { text, remedy: Remedy::Patience })
+    fn without_faults(&self) -> Option<Doubt> {
+        let text = "faults were asked for, but none was injected";
+        (self.facts.injections.is_empty() && !self.plan?.omitted.is_empty()).then(|| {
+            Doubt::untested(
+                Subject::Work,
+                text,
+                "name classes that the system allows in `--faults`",
+            )
+        })
     }
 }
 

@@ -1,110 +1,37 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
-use super::optional::{are_awaited, are_optional};
-use super::parts::summary;
-use super::{counted, warn_of_one_leader};
+use super::{add_summary, counted};
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::{Check, Verdict, VerdictDocument};
+use crate::verdicts::{Check, Doubt, Subject, Turn, VerdictDocument};
 use faults::Receipt;
 use faults::class_name;
-use records::event::Phase;
+use records::Role;
 use records::plan::PlanRecord;
-use records::recovery::time_between;
 use records::values::duration::{short, text};
-use records::{Observation, Observed, Role};
 use std::time::Duration;
-
-/// The fact of the check `coverage` that is false if the changes of leader cannot be counted.
-const LEADERS_OBSERVED: FactKey<bool> = FactKey::new("leaders_observed");
 
 impl VerdictDocument {
     /// Returns the number of leader changes, or `None` if it cannot be known.
     pub fn leader_changes(&self) -> Option<u64> {
-        let is_blind = |check: &Check| check.get(LEADERS_OBSERVED) == Some(false);
+        let is_blind = |check: &Check| check.details.leaders_observed == Some(false);
         (!self.checks.iter().any(is_blind)).then_some(self.coverage.leader_changes)
     }
 }
 
-/// Returns the classes that the run had to test, and those for which it had no time.
-///
-/// How many faults fit into rounds depends on how fast the system is. If the user did not name the classes, a
-/// class is left out if the run ended before its turn, or before a fault without an effect could be repeated. A command
-/// that failed has had its turn. A vain attempt after the planned time does not count, because the run was valid without it.
-pub(in crate::verdicts) fn required_classes(
-    plan: &PlanRecord,
-    injections: &[Injection],
-    observations: &[Observation],
-) -> [Vec<String>; 2] {
-    let has_effective_fault = injections.iter().any(|fault| fault.ineffective.is_none());
-    let may_omit = are_optional(plan) && has_effective_fault;
-    let is_required =
-        |class: &String| !may_omit || had_its_turn(class, plan, injections, observations);
-    let (required, omitted) = plan.faults.iter().cloned().partition(is_required);
-    [required, omitted]
-}
-
-/// Returns whether a class had an effect, or a fair attempt with a failed command, or two fair attempts in vain.
-///
-/// An attempt is not fair if it came after the planned time of a run that went on for optional classes, or if an
-/// exploring run made it too brief or overlapped it with another fault.
-fn had_its_turn(
-    class: &str,
-    plan: &PlanRecord,
-    injections: &[Injection],
-    observations: &[Observation],
-) -> bool {
-    let work = observations.iter().find(|seen| seen.what == Observed::Phase { phase: Phase::Work });
-    let mut vain_attempts = 0;
-    for fault in injections.iter().filter(|fault| fault.fault == class) {
-        if fault.ineffective.is_none() {
-            return true;
-        }
-
-        let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
-        let is_in_overtime = is_late && are_awaited(plan);
-        let was_hindered = plan.pacing.explores && !had_a_chance(fault, injections);
-        if is_in_overtime || was_hindered {
-            continue;
-        }
-
-        if fault.command_failure.is_some() {
-            return true;
-        }
-        vain_attempts += 1;
-    }
-    vain_attempts > 1
-}
-
-/// Returns whether a fault could show its own effect. Those of a theme may be too brief, or hinder each other.
-fn had_a_chance(fault: &Injection, all: &[Injection]) -> bool {
-    const BRIEF: Duration = Duration::from_millis(500);
-    let end = fault.end.unwrap_or(fault.start);
-    let is_alone =
-        all.iter().all(|other| other.id == fault.id || !other.overlaps(fault.began, end));
-    is_alone && (fault.command_failure.is_some() || length(fault) >= BRIEF)
-}
-
-/// Describes the failovers of the run. The part is unknown if the system is known to fail over, and no partition lasted
-/// that long.
-pub(in crate::verdicts) fn part(
-    facts: &Facts<'_>,
-    plan: &PlanRecord,
-    receipts: &[Receipt],
-) -> Check {
-    let mut check = summary("");
-    warn_of_omitted(&mut check, facts, plan);
-    if facts.count_leader_changes().is_none() {
-        check.set(LEADERS_OBSERVED, false);
+/// Describes the failovers of the run. Adds a doubt if the system is known to fail over, and no partition lasted that long.
+pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) {
+    check.details.leaders_observed = facts.count_leader_changes().is_none().then_some(false);
+    if let Some(text) = unprobed_leaders(facts, plan) {
+        add_summary(check, &text);
     }
 
     let mut times: Vec<Duration> = receipts.iter().filter_map(Receipt::failover).collect();
     times.sort_unstable();
     let median = times.get(times.len() / 2).copied();
     if let Some(median) = median {
-        check.facts.insert("failovers".to_owned(), times.len().into());
-        check.facts.insert("failover_ms".to_owned(), (median.as_millis() as u64).into());
+        check.set_figure("failovers", times.len());
+        check.set_figure("failover_ms", median.as_millis() as u64);
     }
 
     let changes = facts.leader_changes();
@@ -115,38 +42,36 @@ pub(in crate::verdicts) fn part(
         if !changes.is_empty() {
             check.warnings.push(warning.to_owned());
         }
-        return check;
+        return;
     }
 
-    warn_of_one_leader(&mut check, facts);
-    let Some(longest) = partitions(facts).map(length).max() else { return check };
-
+    let Some(longest) = partitions(facts).map(length).max() else { return };
     let failover_time = plan.pacing.failover.or(median);
     let has_failovers =
         failover_time.is_some() || (plan.pacing.scales_rounds && !changes.is_empty());
     let is_long_enough = failover_time.is_some_and(|time| longest >= time);
     if has_failovers && !is_long_enough && !has_failover_in_partition(facts, receipts) {
         let time = failover_time.map_or(String::new(), |time| format!(" of {}", short(time)));
-        check.verdict = Verdict::Unknown;
-        check.message =
+        let text =
             format!("no partition outlasted a failover{time}; the longest took {}", short(longest));
-        check.hints.push(hint(plan, failover_time));
+        let class = class_name::PARTITION.to_owned();
+        let doubt = Doubt::untested(Subject::Fault(class.clone()), text, hint(plan, failover_time));
+        check.add_doubt(doubt.with_turn(Turn::Round(Some(class))));
     } else if let Some(median) = median {
-        check.message = format!("median failover time {}", short(median));
+        add_summary(check, &format!("median failover time {}", short(median)));
     }
-    check
 }
 
 /// Says what is known of the leader changes in a cluster from a file that may have a leader, but has no useful probe.
-pub(super) fn unprobed_leaders(facts: &Facts<'_>, plan: &PlanRecord) -> Option<Check> {
+fn unprobed_leaders(facts: &Facts<'_>, plan: &PlanRecord) -> Option<String> {
     let is_leaderless = plan.pacing.is_leaderless || !facts.nodes_with(Role::Running).is_empty();
     let may_fail_over = facts.nodes > 1 && !is_leaderless && !facts.injections.is_empty();
     if !may_fail_over || !plan.has_client_program() || facts.has_leaders() {
         return None;
     }
     Some(match facts.count_leader_changes() {
-        Some(count) => summary(counted(count, "leader change") + ", judging by the writes"),
-        None => summary("leader changes cannot be told without a `probe` that names the leader"),
+        Some(count) => counted(count, "leader change") + ", judging by the writes",
+        None => "leader changes cannot be told without a `probe` that names the leader".to_owned(),
     })
 }
 
@@ -157,27 +82,6 @@ fn has_failover_in_partition(facts: &Facts<'_>, receipts: &[Receipt]) -> bool {
     }
     let changes = facts.leader_changes();
     partitions(facts).any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)))
-}
-
-/// Warns of the classes that a pass does not require, because they had no turn or no effect.
-fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
-    let [_, omitted] = required_classes(plan, facts.injections, facts.observations);
-    let mut unplayed = Vec::new();
-    for class in omitted {
-        let last = facts.injections.iter().rfind(|fault| fault.fault == class);
-        match last.and_then(|fault| fault.command_failure.as_ref().or(fault.ineffective.as_ref())) {
-            Some(why) => {
-                check.warn_of_time(format!("no {class} had an effect ({why}), so it is untested"))
-            }
-            None => unplayed.push(class),
-        }
-    }
-    if !unplayed.is_empty() {
-        check.warn_of_time(format!(
-            "the run had no time to test {}; use a longer `--time` or `--min-time`, or name them in `--faults`",
-            unplayed.join(", ")
-        ));
-    }
 }
 
 /// Says how to get a partition that outlasts a failover.
@@ -283,7 +187,7 @@ mod tests {
             (None, vec![brief], Verdict::Valid, "faults"),
         ] {
             let check = judged(stated, &receipts);
-            assert!(check.verdict == verdict && check.message.contains(part), "{check:?}");
+            assert!(check.verdict() == verdict && check.message.contains(part), "{check:?}");
         }
     }
 
@@ -299,7 +203,7 @@ mod tests {
         let judged = |is_leaderless, leaders: &[Observation]| {
             let pacing = Pacing { is_leaderless, scales_rounds: true, ..Pacing::default() };
             let check = judged_with(pacing, leaders, &receipts);
-            (check.verdict, check.warnings.len())
+            (check.verdict(), check.warnings.len())
         };
 
         assert_eq!(

@@ -3,8 +3,7 @@
 //! Each tool has its own names for faults and heals, so only the positions of the nemesis' events count.
 
 use super::counted;
-use super::parts::{lack, summary};
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Verdict};
 use history::{History, Outcome};
 
 /// Fewer operations without a success at the end of a history are taken for chance.
@@ -48,7 +47,7 @@ pub(in crate::verdicts) fn check(search: &Check, periods: &[Period]) -> Option<C
     // The first period precedes every event of the nemesis, and the last one follows them all.
     let [_, since_first_event @ ..] = periods else { return None };
     let [during_faults @ .., _] = since_first_event else { return None };
-    if search.verdict != Verdict::Valid {
+    if search.verdict() != Verdict::Valid {
         return None;
     }
 
@@ -56,7 +55,10 @@ pub(in crate::verdicts) fn check(search: &Check, periods: &[Period]) -> Option<C
     if all.ok == 0 && all.other > 0 {
         let tried = counted(all.other, "operation");
         let text = format!("no operation succeeded after the first fault, although {tried} ended");
-        return Some(Check { hints: vec![HINT.to_owned()], ..lack(text) });
+        return Some(Check::doubted(
+            CheckName::Coverage,
+            Doubt::untested(Subject::Work, text, HINT),
+        ));
     }
 
     let last_with_answer = periods.iter().rposition(|period| period.ok > 0)?;
@@ -76,7 +78,7 @@ pub(in crate::verdicts) fn check(search: &Check, periods: &[Period]) -> Option<C
         alternating_silence(during_faults)?
     };
     let answers = counted(all.ok, "operation") + " succeeded after the first event of the nemesis";
-    Some(Check { warnings: vec![warning], ..summary(answers) })
+    Some(Check { warnings: vec![warning], ..Check::passed(CheckName::Coverage, answers) })
 }
 
 /// Returns a warning if no two periods in a row have answers. Faults and calm times alternate, so all the answers may

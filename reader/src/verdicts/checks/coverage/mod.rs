@@ -1,186 +1,129 @@
 //! The check `coverage`: a run has tested only what could have failed.
 //!
-//! `assembly` puts the check together from the `parts` that the other files return.
-//!
-//! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
-//! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
-//! `files` has the whole check for a history without a run.
+//! `assembly` puts the check together. `classes` says which classes of faults were tested, `conditions` what clients
+//! must have done around them, and `writes` reads the history for that. `outages` reports on durability.
+//! This file counts the faults, and judges the work. `files` has the whole check for a history without a run.
 
 mod assembly;
 pub(crate) mod classes;
 mod conditions;
-pub(crate) mod failover;
+mod failover;
 pub(in crate::verdicts) mod files;
-pub(super) mod moments;
-mod optional;
+mod moments;
 pub(super) mod outages;
-mod parts;
 pub(super) mod programs;
 mod repeats;
 #[cfg(test)]
 mod tests;
-pub(crate) mod unreached;
 pub(crate) mod upgrades;
 mod writes;
 
-pub(in crate::verdicts) use assembly::{check, stall};
-pub(super) use conditions::Conditions;
+pub(in crate::verdicts) use assembly::check;
+pub(crate) use classes::requested_classes;
+use conditions::Conditions;
+pub use moments::MomentCoverage;
 
-use super::shortfall::{Remedy, Shortfall};
-use crate::verdicts::causes::advice;
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection, completed, ok_operations};
-use crate::verdicts::{Check, CheckName, Coverage, FaultCoverage, Mark, Overlap, Reason, Verdict};
+use crate::verdicts::{
+    Check, CheckName, Coverage, Doubt, FaultCoverage, Mark, Overlap, Reason, Subject, Turn, Verdict,
+};
 use faults::class_name;
 use history::{Nanos, NodeId};
 use records::event::Phase;
-use records::plan::PlanRecord;
 use records::recovery::{WaitRecord, time_between};
 use records::values::text::thousands;
-use records::{Counters, Observation, Observed};
+use records::{Counters, Observed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A round may wait this long for the cluster, however short the run is.
 pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
 
-/// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
-/// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
-/// only cause a warning.
+/// Judges the classes and the work of a run without a plan.
 #[cfg(test)]
 pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
-    let (mut check, coverage) =
-        coverage_of(&Conditions::new(facts, &[], None, facts.properties(), false));
-    warn_of_one_leader(&mut check, facts);
-    (check, coverage)
+    let conditions = Conditions::new(facts, &[], None, facts.properties(), false);
+    (coverage_of(&conditions, Vec::new(), false), measure(facts, conditions.properties.reads))
 }
 
-/// Like [`coverage`], for a workload that need not be built in.
-pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
+/// Judges the classes of faults, and the work of the clients around them. The `causes` explain other doubts.
+fn coverage_of(conditions: &Conditions<'_>, causes: Vec<Doubt>, is_halted: bool) -> Check {
     let facts = conditions.facts;
-    let coverage = measure(facts, conditions.properties.reads);
-    let mut missing = texts(facts, lacks(facts, &coverage, Some(conditions)));
-    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 && !has_ended_in_work(facts) {
-        missing.push("no operation succeeded after the last heal".to_owned());
-    }
-    missing.extend(missing_part(facts).map(str::to_owned));
-
-    let work = counted(coverage.ok_during_faults, "operation") + " succeeded during faults";
-    let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
-    if check.verdict == Verdict::Valid {
-        for shortfall in conditions.untested_classes() {
-            check.warn_of_time(shortfall.text);
-        }
-    } else if check.hints.is_empty()
-        && facts.phase(Phase::Settle).is_some()
-        && !conditions.shortfalls().is_empty()
-    {
-        check.hints.push(advice::MORE_WORK.to_owned());
-    }
-
-    let has_ended_early =
-        !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
-    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
-    (check, coverage)
-}
-
-/// Like [`coverage`], for a run without operations. `missing` says what its work lacks, and `work` describes it.
-fn coverage_of_faults(facts: &Facts<'_>, missing: &[&str], work: &str) -> (Check, Coverage) {
     let coverage = measure(facts, &[]);
-    let mut all = texts(facts, lacks(facts, &coverage, None));
-    let are_classes_tested = all.is_empty();
-    all.extend(missing.iter().map(|text| (*text).to_owned()));
-    let (mut check, coverage) = conclude(facts, coverage, &all, work);
-    // The hints of `conclude` say how to test the classes of faults, so they do not help if only the work is lacking.
-    if are_classes_tested {
-        check.hints.clear();
-    }
-    (check, coverage)
-}
+    let work = counted(coverage.ok_during_faults, "operation") + " succeeded during faults";
+    let mut check = coverage_of_faults(facts, Some(conditions), &work, causes, is_halted);
 
-/// Returns what the faults of a run in progress have yet to test. A run without operations has no `conditions`.
-pub(super) fn shortfalls(facts: &Facts<'_>, conditions: Option<&Conditions<'_>>) -> Vec<Shortfall> {
-    lacks(facts, &measure(facts, &[]), conditions)
-}
-
-/// Returns the requested classes without an effect, and a lack of answers during faults. If there are neither,
-/// returns the unmet `conditions`.
-fn lacks(
-    facts: &Facts<'_>,
-    coverage: &Coverage,
-    conditions: Option<&Conditions<'_>>,
-) -> Vec<Shortfall> {
-    let mut lacks = Vec::new();
-    for class in facts.requested {
-        if let Some(text) = why_no_effect(facts, coverage, class) {
-            lacks.push(Shortfall { text, remedy: Remedy::Round(Some(class.clone())) });
-        }
-    }
-    let Some(conditions) = conditions else { return lacks };
     let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     // A single node serves nothing while it is down, and a cluster nothing while a majority is.
     let could_serve =
         effective.any(|fault| conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes));
     if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
-        let text = "no operation succeeded during a fault".to_owned();
-        lacks.push(Shortfall { remedy: Remedy::Round(None), text });
+        let doubt = Doubt::untested(
+            Subject::Work,
+            "no operation succeeded during a fault",
+            Doubt::MORE_TIME,
+        );
+        check.add_doubt(doubt.with_turn(Turn::Round(None)));
     }
-    if lacks.is_empty() { conditions.shortfalls() } else { lacks }
-}
-
-/// Says why no fault of a class had an effect. Returns `None` if some fault had.
-fn why_no_effect(facts: &Facts<'_>, coverage: &Coverage, class: &str) -> Option<String> {
-    let counts = match coverage.faults.get(class) {
-        Some(counts) if counts.effective > 0 => return None,
-        Some(counts) if counts.injected > 0 => counts,
-        _ => return Some(format!("no {class} was injected")),
-    };
-    if let Some(failure) = failed_command(facts, class) {
-        return Some(failure);
+    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 && !has_ended_in_work(facts) {
+        check.add_doubt(Doubt::of_outage(
+            is_halted,
+            "no operation succeeded after the last heal",
+            READ_LOGS,
+        ));
     }
-    Some(match counts.ineffective.first() {
-        Some(why) => format!("no {class} had an effect ({why})"),
-        None => format!("no {class} had an effect"),
-    })
+    check.add_doubts(missing_part(facts, is_halted));
+
+    let has_ended_early =
+        !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
+    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
+    check
 }
 
-/// Quotes the first command of a class that failed.
-fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
-    let mut faults = facts.injections.iter().filter(|fault| fault.fault == class);
-    let failure = faults.find_map(|fault| fault.command_failure.as_ref())?;
-    Some(format!("a command of {class} failed: {failure}"))
+/// Judges the classes of faults. `work` describes the work, and a run without operations has no `conditions`.
+fn coverage_of_faults(
+    facts: &Facts<'_>,
+    conditions: Option<&Conditions<'_>>,
+    work: &str,
+    causes: Vec<Doubt>,
+    is_halted: bool,
+) -> Check {
+    let mut check = Check::passed(CheckName::Coverage, describe(facts, work));
+    check.add_doubts(causes);
+    check.add_doubts(unhealed(facts).map(|text| Doubt::of_outage(is_halted, text, READ_LOGS)));
+    classes::judge(&mut check, facts, conditions);
+
+    let notes = facts.observations.iter().filter_map(|observation| observation.what.warning());
+    let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+    let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));
+    let failed_commands =
+        classes.into_iter().filter_map(|class| classes::failed_command(facts, class));
+    notes.chain(failed_commands).for_each(|warning| check.warn_of_cause(warning));
+    check
 }
 
-/// Returns the sentences that say what is missing.
-///
-/// No fault follows one that could not be healed, so that alone explains what is missing.
-fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
-    let Some(Injection { fault, ineffective, .. }) =
-        facts.injections.iter().find(|fault| fault.end.is_none())
-    else {
-        return lacks.into_iter().map(|lack| lack.text).collect();
-    };
+/// Adds to the message of a pass what else was tested.
+fn add_summary(check: &mut Check, text: &str) {
+    if check.verdict() == Verdict::Valid {
+        check.message += &format!(" · {text}");
+    }
+}
+
+/// Names a fault that could not be healed. No further fault follows it.
+fn unhealed(facts: &Facts<'_>) -> Option<String> {
+    let Injection { fault, ineffective, .. } =
+        facts.injections.iter().find(|fault| fault.end.is_none())?;
     let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
     let why = ineffective.as_deref().and_then(|why| why.lines().next());
     let why = why.map_or(String::new(), |why| format!(" ({why})"));
-    vec![format!("the faults ended with {article} {fault} that was not healed{why}")]
+    Some(format!("the faults ended with {article} {fault} that was not healed{why}"))
 }
 
-/// Builds the check: valid if nothing is `missing`, and otherwise unknown.
-fn conclude(
-    facts: &Facts<'_>,
-    coverage: Coverage,
-    missing: &[String],
-    work: &str,
-) -> (Check, Coverage) {
-    let check = if missing.is_empty() {
-        Check::of(CheckName::Coverage, Verdict::Valid, describe(facts, &coverage, work))
-    } else {
-        let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, missing.join(", "));
-        check.hints = advice::for_coverage(facts, &coverage);
-        check
-    };
-    (with_warnings(check, facts), coverage)
+/// Returns the doubt of a run that was stopped before its end.
+fn cut_short(text: &str) -> Doubt {
+    Doubt::untested(Subject::Work, text, "let the run come to its end")
 }
 
 /// Returns whether the run was stopped while clients worked, so that it never waited for a recovery.
@@ -191,22 +134,27 @@ pub(super) fn has_ended_in_work(facts: &Facts<'_>) -> bool {
 
 /// Says what is missing from the final reads: the run ended before or during them, or some key got no answer.
 /// Returns `None` if nothing is missing, and for a history from a file, which has no phases.
-fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
+fn missing_part(facts: &Facts<'_>, is_halted: bool) -> Option<Doubt> {
     if facts.observations.is_empty() {
         return None;
     }
     let Some(reads_began) = facts.phase(Phase::FinalReads) else {
-        return Some("the run ended before its final reads");
+        return Some(cut_short("the run ended before its final reads"));
     };
     if facts.phase(Phase::Stop).is_none() {
-        return Some("the run ended in its final reads");
+        return Some(cut_short("the run ended in its final reads"));
     }
-    if !ok_operations(&facts.history.operations).any(|(op, _)| op.invoked >= reads_began) {
-        return Some("no final read was answered");
-    }
-    // A system that has lost a whole key may answer only with errors.
-    let lacks_key = !unanswered_final_reads(facts).is_empty();
-    lacks_key.then_some("no node answered the final reads of some key, so its data may be lost")
+
+    let text = if !ok_operations(&facts.history.operations).any(|(op, _)| op.invoked >= reads_began)
+    {
+        "no final read was answered"
+    } else if !unanswered_final_reads(facts).is_empty() {
+        // A system that has lost a whole key may answer only with errors.
+        "no node answered the final reads of some key, so its data may be lost"
+    } else {
+        return None;
+    };
+    Some(Doubt::of_outage(is_halted, text, READ_LOGS))
 }
 
 /// Returns the final reads of the keys that no node answered.
@@ -218,39 +166,14 @@ pub(super) fn unanswered_final_reads<'a>(facts: &Facts<'a>) -> Vec<&'a history::
     operations.iter().filter(|op| op.invoked >= began && !answered.contains(&op.key)).collect()
 }
 
-/// Warns if nodes claimed to lead, but the faults never made another one take over.
-pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
-    let changed = facts.nodes < 2 || !facts.leader_changes().is_empty();
-    if !facts.requested.is_empty() && facts.has_leaders() && !changed {
-        check.warn_of_time("no change of leader was observed".to_owned());
-    }
-}
-
-/// Adds warnings about nodes that were never killed, the run's notes, and commands of faults that failed.
-fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
-    if !facts.has_leaders()
-        && let Some(warning) = never_killed(facts)
-    {
-        check.warn_of_time(warning);
-    }
-    let notes = facts.observations.iter().filter_map(|observation| observation.what.warning());
-    let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
-    let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));
-    let failed_commands = classes.into_iter().filter_map(|class| failed_command(facts, class));
-    for warning in notes.chain(failed_commands) {
-        check.warn_of_cause(warning);
-    }
-    check
-}
-
-/// Returns an unknown part if the next round kept waiting for the cluster to recover, so that most of
+/// Says so if the next round kept waiting for the cluster to recover, so that most of
 /// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
 pub(super) fn stalled_rounds(
     facts: &Facts<'_>,
     rounds: &[faults::Round],
     planned: Duration,
     recovery_limit: Duration,
-) -> Option<Check> {
+) -> Option<String> {
     let last_heal = facts.last_heal()?;
     let (waiting_since, usual_wait) = match facts.waits {
         Some(waits) => {
@@ -283,27 +206,17 @@ pub(super) fn stalled_rounds(
     let text = format!(
         "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
     );
-    (is_mostly_idle || has_given_up).then(|| parts::lack(text))
-}
-
-/// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
-fn never_killed(facts: &Facts<'_>) -> Option<String> {
-    let kills = facts.injections.iter().filter(|fault| fault.tests_crashes());
-    let killed: Vec<&NodeId> = kills.flat_map(|kill| &kill.nodes).collect();
-    let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
-    let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
-    (!killed.is_empty() && !spared.is_empty())
-        .then(|| format!("no kill hit {}", spared.join(" or ")))
+    (is_mostly_idle || has_given_up).then_some(text)
 }
 
 /// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 operations succeeded during faults`.
-fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
+fn describe(facts: &Facts<'_>, work: &str) -> String {
     if facts.injections.is_empty() {
         return "no faults were asked for".to_owned();
     }
-    let mut parts = vec![describe_faults(facts, coverage)];
+    let mut parts = vec![describe_faults(facts)];
     if facts.has_leaders() && facts.nodes != 1 {
-        parts.push(counted(coverage.leader_changes, "leader change"));
+        parts.push(counted(facts.count_leader_changes().unwrap_or(0), "leader change"));
     }
     parts.push(work.to_owned());
     parts.join(" · ")
@@ -319,9 +232,9 @@ pub(super) fn counted(count: u64, noun: &str) -> String {
 }
 
 /// Counts the faults in words: `2 kills (including 1 orderly stop), 4 partitions, 1 more fault that had no visible effect`.
-fn describe_faults(facts: &Facts<'_>, coverage: &Coverage) -> String {
+fn describe_faults(facts: &Facts<'_>) -> String {
     let mut texts = Vec::new();
-    for (class, counts) in coverage.faults.iter().filter(|(_, counts)| counts.effective > 0) {
+    for (class, counts) in by_class(facts).iter().filter(|(_, counts)| counts.effective > 0) {
         // Other names are no nouns, or would mislead, as in `3 messages`.
         let is_noun = [
             class_name::CRASH,
@@ -495,19 +408,4 @@ pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<Overlap>
     let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
     let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
     facts.injections.iter().filter(|fault| fault.overlaps(from, to)).map(Overlap::from).collect()
-}
-
-/// Returns the classes of faults that the run had to test.
-pub(crate) fn requested_classes(
-    plan: Option<&PlanRecord>,
-    injections: &[Injection],
-    observations: &[Observation],
-) -> Vec<String> {
-    let Some(plan) = plan else { return Vec::new() };
-    let [mut requested, _] = failover::required_classes(plan, injections, observations);
-    // Nodes that fail over must talk to each other, so their silence is no excuse.
-    if plan.pacing.failover.is_none() {
-        requested.retain(|class| !advice::cannot_matter(class, injections, observations));
-    }
-    requested
 }

@@ -1,19 +1,15 @@
 //! The parts of the check `coverage` about moments: those that a schedule names, and how many were struck.
 
-use super::parts::{lack, summary};
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::{Check, CheckName, VerdictDocument};
+use crate::verdicts::{Doubt, Subject, Turn, VerdictDocument};
 use faults::{Aim, Entry, Growth, Moment, MomentLog, Receipt};
 use records::plan::PlanRecord;
 use serde::{Deserialize, Serialize};
 
-/// The fact of the check `coverage` that holds a [`MomentCoverage`].
-const MOMENTS: FactKey<MomentCoverage> = FactKey::new("moments");
 /// How many of the moments that were never struck the verdict names. The run's own file has all.
 const NAMED_LIMIT: usize = 50;
 
 /// How much was tried, by this run and the earlier ones that it knew of.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MomentCoverage {
     pub seen: usize,
     pub struck: usize,
@@ -23,13 +19,21 @@ pub struct MomentCoverage {
 
 impl VerdictDocument {
     pub fn moments(&self) -> Option<MomentCoverage> {
-        let coverage = self.checks.iter().find(|check| check.is(CheckName::Coverage))?;
-        coverage.get(MOMENTS)
+        self.checks.iter().find_map(|check| check.details.crash_points.clone())
     }
 }
 
-/// Returns an unknown part if a moment that the schedule names never came.
-pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Option<Check> {
+fn name(wanted: &Aim) -> String {
+    Vec::from_iter(wanted.any_of.iter().map(Moment::to_string)).join("` or `")
+}
+
+/// Returns the moments that the schedule names.
+pub(super) fn named(plan: &PlanRecord) -> Vec<Subject> {
+    plan.written_moments().iter().map(|(_, wanted)| Subject::Case(name(wanted))).collect()
+}
+
+/// Returns a doubt for each moment that the schedule names, and that never came.
+pub(super) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Doubt> {
     // A moment has come if a receipt of the entry's fault and target records an aim at it.
     let has_come = |(entry, wanted): &(&Entry, Aim)| {
         let is_alike = |receipt: &&Receipt| {
@@ -42,20 +46,21 @@ pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Op
                 && aim.any_of.iter().any(|moment| wanted.any_of.contains(moment))
         })
     };
-    let (entry, wanted) = plan.written_moments().into_iter().find(|written| !has_come(written))?;
-    let wanted = Vec::from_iter(wanted.any_of.iter().map(Moment::to_string)).join("` or `");
-    let mut part =
-        lack(format!("no node reached the moment `{wanted}` while the {} waited", entry.fault));
-    part.hints.push("moments.json in the run's folder lists the moments that came; `within` sets how long a fault waits".to_owned());
-    Some(part)
+    let doubt = |(entry, wanted): (&Entry, Aim)| {
+        let wanted = name(&wanted);
+        let text =
+            format!("no node reached the moment `{wanted}` while the {} waited", entry.fault);
+        let remedy = "moments.json in the run's folder lists the moments that came; `within` sets how long a fault waits";
+        Doubt::untested(Subject::Case(wanted), text, remedy).with_turn(Turn::Round(None))
+    };
+    plan.written_moments().into_iter().filter(|written| !has_come(written)).map(doubt).collect()
 }
 
 /// Counts the moments that were seen and struck. A crash state counts as a strike.
-pub(super) fn struck(log: &MomentLog) -> Check {
+pub(super) fn struck(log: &MomentLog) -> MomentCoverage {
     // The argument only dates the counts, and that time is not used here.
     let Growth { seen, struck, .. } = log.catalog.size(0);
     let never = log.catalog.iter().filter(|(_, record)| !record.is_tried());
     let never_struck = never.map(|(moment, _)| moment.clone()).take(NAMED_LIMIT).collect();
-    let coverage = MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() };
-    summary("").with(MOMENTS, coverage)
+    MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() }
 }

@@ -1,11 +1,10 @@
 //! Says in the check `coverage` whether a run tested durability.
 //!
 //! While one node at a time loses its data, the other nodes repair it. Only a crash of all nodes shows what was
-//! durable. Nothing here changes a verdict, because a run need not test everything.
+//! durable. A run need not have such a crash, unless it has seen a node that never syncs.
 
 use super::Conditions;
-use crate::verdicts::fact::{self, Durability, FactKey};
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, Doubt, Durability, Subject, Verdict};
 use faults::{Budget, Capability, Fault, PowerLoss, Receipt, registry};
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -13,17 +12,18 @@ use std::collections::BTreeMap;
 /// How many syncs a server is assumed to make while it starts. One that syncs its writes soon makes far more.
 const SYNCS_PER_RESTART: u64 = 10;
 
-/// The fact of the check `coverage` that says why a built-in system's durability was not tested.
-const WHY_UNTESTED: FactKey<String> = FactKey::new("durability_untested");
-
 impl Check {
-    /// Says why durability was not tested, unless a warning does.
-    pub(crate) fn untested_durability(&self) -> Option<String> {
-        self.get(WHY_UNTESTED).map(|why| format!("durability: {why}"))
+    /// Returns what a pass has left out, each with the reason.
+    pub(crate) fn left_out(&self) -> Vec<String> {
+        let details = &self.details;
+        let unsupported = Some(details.unsupported.join(", ")).filter(|names| !names.is_empty());
+        let unsupported = unsupported.map(|names| names + ": the system does not support it");
+        let durability = details.durability_untested.iter().map(|why| format!("durability: {why}"));
+        unsupported.into_iter().chain(durability).chain(details.unjudged.clone()).collect()
     }
 }
 
-/// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
+/// Notes in the check `coverage` how hard durability was tested, and says what is missing. `budget` is what the system claims.
 pub(in crate::verdicts) fn note_durability(
     check: &mut Check,
     conditions: &Conditions<'_>,
@@ -32,16 +32,25 @@ pub(in crate::verdicts) fn note_durability(
     let Conditions { facts, receipts, .. } = conditions;
     let tested = tested_durability(conditions);
     let is_untested = tested == Durability::Untested;
-    check.set(fact::DURABILITY, tested);
+    check.details.durability = Some(tested);
     // The advice is for the authors of system files. A built-in system (`own_clients`) gets only a short remark.
     if !facts.own_clients {
         check.warnings.extend(durability_warning(tested, conditions, budget));
-    } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
-        check.set(WHY_UNTESTED, why_untested(conditions).to_owned());
+    } else if is_untested && check.verdict() == Verdict::Valid && !receipts.is_empty() {
+        check.details.durability_untested = Some(why_untested(conditions).to_owned());
     }
-    if let Some(warning) = never_synced(receipts) {
-        check.warn_of_cause(warning);
+
+    let claim = Subject::claim("durable");
+    if let Some(text) = never_synced(receipts) {
+        let is_claimed = facts.nodes > 1 && budget.crash >= usize::from(facts.nodes);
+        if is_claimed && tested != Durability::PowerLoss && !conditions.is_refuted {
+            let remedy = "a `--schedule` with a power loss of all nodes tests that";
+            check.add_doubt(Doubt::untested(claim.clone(), &text, remedy));
+        } else {
+            check.warn_of_cause(text);
+        }
     }
+    check.tested.extend((tested == Durability::PowerLoss).then_some(claim));
 }
 
 /// Returns the hardest kind of outage that would have shown a lost write.

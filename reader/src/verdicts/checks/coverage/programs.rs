@@ -2,31 +2,41 @@
 
 use crate::verdicts::checks::promises::programs;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Coverage, Reason};
+use crate::verdicts::{Check, Doubt, Reason, Subject};
 use records::event::Phase;
 use records::{Stated, Statement};
 
-/// Judges how much a run tested in which only programs worked.
-pub(crate) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, Coverage) {
+/// Judges how much a run tested in which only programs worked. The `causes` explain other doubts.
+pub(crate) fn coverage(
+    statements: &[Statement],
+    facts: &Facts<'_>,
+    causes: Vec<Doubt>,
+    is_halted: bool,
+) -> Check {
     let during = runs_during_faults(statements, facts);
-    let has_ended_early =
-        facts.phase(Phase::FinalReads).is_none() || facts.phase(Phase::Stop).is_none();
-    let mut missing = Vec::new();
-    if has_ended_early {
-        missing.push("the run ended before its final checks");
-    }
-    if !facts.injections.is_empty() && during == 0 {
-        missing.push("no program ran during a fault");
-    }
-    if !statements.iter().any(can_fail) {
-        missing
-            .push("no `always` was stated and no program ended by itself, so nothing could fail");
-    }
     let runs = if during == 1 { "run" } else { "runs" };
     let work = format!("{during} {runs} of programs during faults");
-    let (mut check, coverage) = super::coverage_of_faults(facts, &missing, &work);
-    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
-    (check, coverage)
+    let mut check = super::coverage_of_faults(facts, None, &work, causes, is_halted);
+
+    if facts.phase(Phase::FinalReads).is_none() || facts.phase(Phase::Stop).is_none() {
+        check.add_doubt(super::cut_short("the run ended before its final checks"));
+        check.set_reason(Some(Reason::EndedEarly));
+    }
+    if !facts.injections.is_empty() && during == 0 {
+        check.add_doubt(Doubt::untested(
+            Subject::Work,
+            "no program ran during a fault",
+            Doubt::MORE_TIME,
+        ));
+    }
+    if !statements.iter().any(can_fail) {
+        check.add_doubt(Doubt::untested(
+            Subject::Work,
+            "no `always` was stated and no check program came to a result, so no answer was judged",
+            "state an `always`, or add a check program; `harness help assertions` shows both",
+        ));
+    }
+    check
 }
 
 /// Counts the runs of the workload's programs that overlapped a fault with an effect.
@@ -42,9 +52,7 @@ fn runs_during_faults(statements: &[Statement], facts: &Facts<'_>) -> usize {
 fn can_fail(statement: &Statement) -> bool {
     match &statement.what {
         Stated::Assertion(assertion) => assertion.kind.must_hold(),
-        Stated::Program(run) => {
-            run.role != records::ProgramRole::First && programs::has_result(run)
-        }
+        Stated::Program(run) => run.role.checks() && programs::has_result(run),
         Stated::Quiet { .. } | Stated::Gap { .. } => false,
     }
 }

@@ -1,25 +1,27 @@
 //! Says whether the claim `detects_repeats` was tested.
 
-use super::parts::{lack, summary};
-use crate::verdicts::Check;
+use super::add_summary;
+use crate::verdicts::{Check, Doubt, Subject};
 use records::{Observation, Observed};
 
-const HINTS: [&str; 2] = [
-    "the workload's changes must send `{id}`, or the client program must say `\"ids\":true`; see `harness help claims`",
-    "if the store answers a repeat with an error, list that under `refused`",
-];
+const REMEDY: &str = "the workload's changes must send `{id}`, or the client program must say `\"ids\":true`; see `harness help claims`";
+const HINT: &str = "if the store answers a repeat with an error, list that under `refused`";
 
-/// Returns `None` for a run without the claim.
-pub(super) fn part(observations: &[Observation]) -> Option<Check> {
+/// Does nothing for a run without the claim.
+pub(super) fn judge(check: &mut Check, observations: &[Observation]) {
     let counts = observations.iter().find_map(|observation| match observation.what {
-        Observed::Repeats { counts } => Some(counts),
+        Observed::Repeats { counts, .. } => Some(counts),
         _ => None,
-    })?;
+    });
+    let Some(counts) = counts else { return };
+    let claim = Subject::claim("detects_repeats");
     if counts.answered + counts.refused > 0 {
-        return Some(summary(counts.describe()));
+        check.tested.insert(claim);
+        return add_summary(check, &counts.describe());
     }
     let text = "`detects_repeats` was not tested: no repeated request was answered";
-    Some(Check { hints: HINTS.map(str::to_owned).into(), ..lack(text) })
+    check.add_doubt(Doubt::untested(claim, text, REMEDY));
+    check.hints.push(HINT.to_owned());
 }
 
 #[cfg(test)]

@@ -91,7 +91,7 @@ fn every_class_has_the_condition_that_the_manual_gives_it() {
         ]
         .map(|first| {
             let receipts = [fault(class, 1, 20), fault("compact", 1, 50)];
-            judge("kv", &format!("{first}; 55 read 1; 90 read 1"), &receipts).verdict
+            judge("kv", &format!("{first}; 55 read 1; 90 read 1"), &receipts).verdict()
                 == Verdict::Valid
         });
         assert_eq!(passes, expected, "{class}");
@@ -130,7 +130,7 @@ fn an_outage_needs_a_write_of_the_work_that_is_read_after_it() {
         ("rw-register", r#"15 txn [["w",1,1]]; 90 txn [["w",1,2],["r",1,2]]"#, false),
     ] {
         let check = judge(workload, operations, &[fault("power-loss", 3, 20)]);
-        let seen = [check.verdict == Verdict::Valid, check.facts["durability"] == "power-loss"];
+        let seen = [check.verdict() == Verdict::Valid, check.facts["durability"] == "power-loss"];
         assert_eq!(seen, [is_tested; 2], "{workload}: {operations}: {}", check.message);
     }
 }
@@ -172,17 +172,17 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
         (vec![fault("kill", 3, 1), fault("kill", 1, 20)], "untested", Verdict::Unknown),
     ] {
         let check = judge("kv", "15 write 1; 25 read 1; 90 read 1", &receipts);
-        assert_eq!((&check.facts["durability"], check.verdict), (&json!(tested), verdict));
+        assert_eq!((&check.facts["durability"], check.verdict()), (&json!(tested), verdict));
     }
     // Clients need not be served while a majority is dead.
     for (receipt, verdict) in [(rolling, Verdict::Unknown), (fault("kill", 2, 20), Verdict::Valid)]
     {
-        assert_eq!(judge("kv", "15 write 1; 90 read 1", &[receipt]).verdict, verdict);
+        assert_eq!(judge("kv", "15 write 1; 90 read 1", &[receipt]).verdict(), verdict);
     }
 
     let bank = judge("bank", "15 transfer {}; 90 read []", &[fault("power-loss", 3, 20)]);
     assert_eq!(
-        (&bank.facts["durability"], bank.verdict),
+        (&bank.facts["durability"], bank.verdict()),
         (&json!("untested"), Verdict::Valid),
         "`bank` cannot show a lost write"
     );
@@ -201,7 +201,7 @@ fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
         let evidence = json!({ "lost": Vec::from_iter(disks) });
         let loss = Receipt { evidence, ..fault("power-loss", 3, 20) };
         let check = judge("kv", "15 write 1; 90 read 1", &[loss]);
-        assert_eq!((&check.facts["durability"], check.verdict), (&json!(tested), verdict));
+        assert_eq!((&check.facts["durability"], check.verdict()), (&json!(tested), verdict));
     }
 }
 
@@ -212,7 +212,7 @@ fn a_downgrade_needs_a_write_of_the_new_variant() {
     // The node has the new variant only between the faults at 20 and at 50.
     for (time, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
         let operations = format!("15 write 1; 25 read 1; {time} write 2; 90 read 2");
-        assert_eq!(judge("kv", &operations, &receipts).verdict, verdict);
+        assert_eq!(judge("kv", &operations, &receipts).verdict(), verdict);
     }
 }
 
@@ -227,12 +227,12 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
     plan.pacing.may_omit = true;
 
     let check = judge_plan(&plan, &history, &receipts[..2]);
-    assert!(check.verdict == Verdict::Unknown && check.message.contains(failure), "{check:?}");
+    assert!(check.verdict() == Verdict::Unknown && check.message.contains(failure), "{check:?}");
     assert!(!check.hints.concat().contains("--time"), "{check:?}");
 
     let check = judge_plan(&plan, &history, &receipts);
     // The second `compact` worked, so the failure is only a warning.
-    assert!(check.verdict == Verdict::Valid && check.warnings.concat().contains(failure));
+    assert!(check.verdict() == Verdict::Valid && check.warnings.concat().contains(failure));
 
     // A kill of the same node explains the failed command.
     let interrupted = [receipts[1].clone(), fault("kill", 1, 45)];
@@ -244,9 +244,9 @@ fn a_run_that_left_out_every_class_is_not_valid() {
     let omitted = serde_json::from_value(json!([{ "fault": "kill", "reason": "" }])).unwrap();
     let none = plan(&[]);
     let history = history("kv", "15 write 1; 90 read 1");
-    assert_eq!(judge_plan(&none, &history, &[]).verdict, Verdict::Valid);
+    assert_eq!(judge_plan(&none, &history, &[]).verdict(), Verdict::Valid);
     assert_eq!(
-        judge_plan(&PlanRecord { omitted, ..none }, &history, &[]).verdict,
+        judge_plan(&PlanRecord { omitted, ..none }, &history, &[]).verdict(),
         Verdict::Unknown
     );
 }
@@ -334,7 +334,7 @@ fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
     for (nanos, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
         plan.time = std::time::Duration::from_nanos(nanos);
         plan.pacing.min_time = Some(plan.time);
-        assert_eq!(judge_plan(&plan, &history, &receipts).verdict, verdict);
+        assert_eq!(judge_plan(&plan, &history, &receipts).verdict(), verdict);
     }
 }
 
@@ -364,7 +364,7 @@ fn an_untested_class_is_missing_only_if_it_was_named_and_nothing_else_is_lacking
     plan.rounds = vec![faults::Round { name: "flap".to_owned(), schedule: Default::default() }];
     let check = judge_plan(&plan, &complete, receipts);
     assert!(
-        check.verdict == Verdict::Valid && check.warnings.concat().contains("flap"),
+        check.verdict() == Verdict::Valid && check.warnings.concat().contains("flap"),
         "{check:?}"
     );
 }

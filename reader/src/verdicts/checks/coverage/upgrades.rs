@@ -1,9 +1,9 @@
 //! What the checks say about upgrades: `coverage` says which nodes were upgraded, and `crashes` names the upgrade that
 //! a node did not survive.
 
-use super::parts::summary;
+use super::add_summary;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Verdict, fact};
+use crate::verdicts::{Check, Doubt, Subject, Turn, Verdict};
 use faults::{Fault, Receipt, Upgrade};
 use history::{Nanos, NodeId};
 use records::event::Phase;
@@ -35,36 +35,29 @@ pub(crate) fn changes(receipts: &[Receipt]) -> Vec<VariantChange> {
     changes
 }
 
-/// Describes the progress of the upgrade. A node that was left out makes the part unknown, unless the user has chosen
-/// the nodes.
-pub(in crate::verdicts) fn part(
-    facts: &Facts<'_>,
-    plan: &PlanRecord,
-    receipts: &[Receipt],
-) -> Check {
-    let mut check = summary("");
+/// Describes the progress of the upgrade. A node that was left out is a doubt, unless the user has chosen the nodes.
+pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) {
     if plan.upgrade.is_none() {
-        return check;
+        return;
     }
 
     let changes = changes(receipts);
     let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
     let mixed_seconds = mixed_seconds(plan, &changes, end);
-    check.facts.insert("mixed_versions_seconds".to_owned(), mixed_seconds.into());
+    check.set_figure("mixed_versions_seconds", mixed_seconds);
 
     let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
     let upgraded = changes.iter().filter(|change| change.is_upgraded).map(|change| change.node);
-    note_missing_nodes(&mut check, plan, &upgraded.collect(), "upgraded");
+    note_missing_nodes(check, plan, &upgraded.collect(), "upgraded");
     if goes_back {
         let downgraded =
             changes.iter().filter(|change| !change.is_upgraded).map(|change| change.node);
-        note_missing_nodes(&mut check, plan, &downgraded.collect(), "downgraded");
+        note_missing_nodes(check, plan, &downgraded.collect(), "downgraded");
     }
 
-    if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
-        check.message = format!("{mixed_seconds:.1} s of mixed versions");
+    if mixed_seconds > 0.0 {
+        add_summary(check, &format!("{mixed_seconds:.1} s of mixed versions"));
     }
-    check
 }
 
 /// Returns for how long before `end` nodes of the same kind ran different versions.
@@ -96,7 +89,7 @@ fn mixed_seconds(plan: &PlanRecord, changes: &[VariantChange], end: Nanos) -> f6
 
 /// Names the nodes that are not among the `changed` nodes. `what` is "upgraded" or "downgraded".
 ///
-/// A valid check becomes unknown if such a node was due for the change. Otherwise the check gets a warning.
+/// That is a doubt if such a node was due for the change. Otherwise the check gets a warning.
 fn note_missing_nodes(
     check: &mut Check,
     plan: &PlanRecord,
@@ -109,12 +102,10 @@ fn note_missing_nodes(
     }
     let names = Vec::from_iter(left.iter().map(NodeId::to_string)).join(" ");
     let text = format!("not every node was {what}; missing: {names}");
-    if check.verdict == Verdict::Valid && left.iter().any(|node| plan.is_due_for_upgrade(*node)) {
-        check.verdict = Verdict::Unknown;
-        check.message = text;
-        check.hints.push(
-            "each step waits until the cluster has recovered; try a longer `--time`".to_owned(),
-        );
+    if left.iter().any(|node| plan.is_due_for_upgrade(*node)) {
+        let remedy = "each step waits until the cluster has recovered; try a longer `--time`";
+        let doubt = Doubt::untested(Subject::Fault(Upgrade.name().to_owned()), text, remedy);
+        check.add_doubt(doubt.with_turn(Turn::Patience));
     } else {
         check.warnings.push(text);
     }
@@ -127,7 +118,7 @@ pub(in crate::verdicts) fn name_in_crashes(
     plan: &PlanRecord,
     receipts: &[Receipt],
 ) -> Check {
-    if check.verdict != Verdict::Invalid {
+    if check.verdict() != Verdict::Invalid {
         return check;
     }
     let Some(upgrade) = &plan.upgrade else { return check };
@@ -158,7 +149,8 @@ fn upgrade_before_first_crash<'a>(
 
 fn after_step(mut check: Check, step: String) -> Check {
     check.message = format!("after its {step}, {}", check.message);
-    check.with(fact::UPGRADE_STEP, step)
+    check.details.upgrade_step = Some(step);
+    check
 }
 
 #[cfg(test)]
@@ -194,15 +186,15 @@ mod tests {
     fn a_node_that_was_not_upgraded_is_named() {
         let all = judged(true, &[("n2", true), ("n1", true), ("n3", true)]);
         assert_eq!(
-            (all.verdict, &*all.message),
+            (all.verdict(), &*all.message),
             (Verdict::Valid, "faults · 2.0 s of mixed versions")
         );
         let some = [("n2", true), ("n1", false)];
         let text = "not every node was upgraded; missing: n1 n3";
         let drawn = judged(true, &some);
         let written = judged(false, &some);
-        assert_eq!((drawn.verdict, &*drawn.message), (Verdict::Unknown, text));
-        assert_eq!((written.verdict, written.warnings), (Verdict::Valid, vec![text.to_owned()]));
+        assert_eq!((drawn.verdict(), &*drawn.message), (Verdict::Unknown, text));
+        assert_eq!((written.verdict(), written.warnings), (Verdict::Valid, vec![text.to_owned()]));
     }
 
     #[test]

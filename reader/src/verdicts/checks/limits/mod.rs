@@ -1,14 +1,11 @@
-//! The limits of the harness. A result that one of them may have caused or hidden is unknown.
+//! The limits of the harness. A failure that one of them may have caused or hidden is a doubt.
 //!
 //! [`RULES`] has a row for each limit, and `docs/reference/run-folder.md` has the same table.
 
-use super::coverage::classes::CLASS_TESTS;
 use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::fact::{self, Durability};
-use crate::verdicts::failures::FAILURES;
-use crate::verdicts::{Check, CheckName, Reason, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Durability, Reason};
 use faults::disk::Limitation;
 use faults::{Capability, Clock, Fault, PowerLoss, Upgrade, registry};
 use history::{Nanos, NodeId};
@@ -56,6 +53,11 @@ const RULES: &[Rule] = &[
         sign: Sign::Noted(Limit::Disk(Limitation::NoSpace)),
         effect: Effect::Causes(|_| true),
         remedy: "a shorter `--time` or a lower `--rate` needs less space",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::OutOfMemory),
+        effect: Effect::Causes(|_| true),
+        remedy: "give the machine more memory, or use fewer `--nodes` or `--jobs`",
     },
     Rule { sign: Sign::RefusedCall, effect: Effect::Causes(is_of_nodes), remedy: USE_REAL_DISK },
     Rule {
@@ -187,7 +189,7 @@ impl Sign {
             // A note may be dated later than its event, so assume the earliest possible time.
             time: Nanos(note.time.0.saturating_sub(NOTE_DELAY_NANOS)),
             // A node that has run out of space may mislead its peers.
-            node: if note.limit == Limit::Disk(Limitation::NoSpace) { None } else { note.node },
+            node: note.node.filter(|_| note.limit != Limit::Disk(Limitation::NoSpace)),
             text: note.detail.clone(),
         });
         contacts.collect()
@@ -200,33 +202,29 @@ pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Che
 }
 
 impl Rule {
-    /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
+    /// Gives the check a doubt if this rule's limit bears on it.
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
-        let Some(message) = self.doubt(&check, evidence) else { return check };
-        check.remove(FAILURES);
-        // No other run of a night makes up for a limit.
-        check.remove(CLASS_TESTS);
+        let Some(text) = self.doubt(&check, evidence) else { return check };
         // If the limit may have hidden a loss, the power losses have tested no more than kills.
         if matches!(self.effect, Effect::HidesLoss(_))
-            && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)
+            && check.details.durability == Some(Durability::PowerLoss)
         {
-            check.set(fact::DURABILITY, Durability::Crash);
+            check.details.durability = Some(Durability::Crash);
         }
-        if check.verdict == Verdict::Unknown {
-            check.warnings.push(message);
-            check.hints.insert(0, self.remedy.to_owned());
-            return check;
+        let doubt = Doubt::suspicious(text, self.remedy);
+        if check.findings.is_empty() {
+            check.add_doubt(doubt)
+        } else {
+            check.withdraw(doubt)
         }
-        let hints = vec![self.remedy.to_owned()];
-        Check { verdict: Verdict::Unknown, message, hints, violations: Vec::new(), ..check }
+        check
     }
 
     /// Says how this rule's limit may have caused the check's failure, or hidden a failure. `None` if it cannot have.
     fn doubt(&self, check: &Check, evidence: &Evidence<'_>) -> Option<String> {
         let contacts = || self.sign.contacts(evidence, check).into_iter();
-        let has_failed = check.verdict == Verdict::Invalid || !check.failures().is_empty();
         match self.effect {
-            Effect::Causes(can_fail) if has_failed && can_fail(check) => {
+            Effect::Causes(can_fail) if !check.findings.is_empty() && can_fail(check) => {
                 let cause =
                     contacts().find(|contact| precedes_failure(contact, check, &evidence.facts));
                 cause.map(|cause| format!("{}; but {}", check.message, cause.text))
@@ -413,7 +411,7 @@ fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
 /// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
 fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;
-    let end = check.get(fact::PERIOD_SECONDS).map(|(_, end)| end);
+    let end = check.details.period_seconds.map(|(_, end)| end);
     let text =
         "a replica asked for a removed part of the WAL, of which the harness keeps only 256 MB";
     let is_before_end = end.is_none_or(|end| logged.as_seconds() <= end);

@@ -40,7 +40,7 @@ fn fault(class: &str) -> Injection {
 /// Returns whether a crash and a wrong answer are excused.
 fn excused(evidence: &Evidence<'_>) -> [bool; 2] {
     let checks = ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
-    checks.map(|check| qualify(check, evidence).verdict == Verdict::Unknown)
+    checks.map(|check| qualify(check, evidence).verdict() == Verdict::Unknown)
 }
 
 #[test]
@@ -94,9 +94,9 @@ fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
     ] {
         let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
         let further = &FurtherRecords { limits: vec![note.clone()], ..Default::default() };
-        let pass = Check::new("coverage", Verdict::Valid, "").fact("durability", "power-loss");
+        let pass = Check::new("coverage", Verdict::Valid, "").figure("durability", "power-loss");
         let check = qualify(pass, &Evidence { further, ..Evidence::of(facts) });
-        assert_eq!(check.verdict, verdict, "{note:?} {class}");
+        assert_eq!(check.verdict(), verdict, "{note:?} {class}");
         assert_eq!(check.facts["durability"], durability, "{note:?} {class}");
     }
 }

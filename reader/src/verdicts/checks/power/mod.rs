@@ -3,11 +3,9 @@
 mod functions;
 mod unanswered;
 
-use super::shortfall::{Remedy, Shortfall};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::fact::{self, FactKey};
-use crate::verdicts::{Check, CheckName, OutcomeCounts, Reason, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, OutcomeCounts, Reason, Subject, Turn, Verdict};
 use history::{History, Operation, Outcome};
 use records::event::Phase;
 use std::collections::BTreeMap;
@@ -22,9 +20,8 @@ const ENOUGH_OPERATIONS: usize = 100;
 /// What messages call the operations that were invoked while clients worked.
 const WORK: &str = "operations of the work";
 
-/// The fact of a check that lists the codes of the needed answers that never came.
-const UNSEEN_ANSWERS: FactKey<Vec<&str>> = FactKey::new("unseen_answers");
-const TIME_HINT: &str = "a longer `--time` gives every function more chances";
+const UNMATCHED_HINT: &str =
+    "the errors in the history say what the client expected; check its settings";
 const ERRORS_HINT: &str = "the clients' errors and the nodes' logs may say why; `--faults none` shows whether the \
     system and its client work without faults";
 
@@ -40,14 +37,12 @@ struct Weakness<'a> {
 }
 
 impl Weakness<'_> {
-    /// Adds the advice to the check. If few operations have `failed`, the run may only have been too short.
-    fn add_hint(&self, check: &mut Check, failed: u64) {
-        let is_too_short = self.hint.is_none() && failed < ENOUGH_ERRORS;
-        let default_hint = if is_too_short { TIME_HINT } else { ERRORS_HINT };
-        check.hints.push(self.hint.unwrap_or(default_hint).to_owned());
-        if is_too_short {
-            check.set(fact::TOO_SHORT, true);
+    /// If few operations have `failed`, the run may only have been too short.
+    fn doubt(&self, failed: u64, is_halted: bool) -> Doubt {
+        if self.hint.is_none() && failed < ENOUGH_ERRORS {
+            return Doubt::untested(Subject::Work, &self.message, Doubt::MORE_TIME);
         }
+        Doubt::of_outage(is_halted, &self.message, self.hint.unwrap_or(ERRORS_HINT))
     }
 }
 
@@ -57,30 +52,25 @@ impl Weakness<'_> {
 /// The message says which functions are missing, how many operations overlapped on a key,
 /// how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
 #[must_use]
-pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
+pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64, is_halted: bool) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
     let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
     let weakness = weakness(facts, &work, &power.never_ok);
 
-    let (verdict, message) = if unmatched > 0 {
-        (Verdict::Unknown, format!("{unmatched} answers did not match their requests"))
-    } else if let Some(weakness) = &weakness {
-        (Verdict::Unknown, weakness.message.clone())
-    } else {
-        (Verdict::Valid, valid_message(facts, &power, reads_across_leader_change))
-    };
-
-    let mut check = Check::of(CheckName::Power, verdict, message)
-        .fact("concurrency_max", power.concurrency.max)
-        .fact("concurrency_mean", power.concurrency.mean)
-        .with(fact::READS_ACROSS_LEADER_CHANGE, reads_across_leader_change);
-    check.set_reason((unmatched > 0).then_some(Reason::UnmatchedAnswers));
-    if !power.unsupported.is_empty() {
-        check = check.with(fact::UNSUPPORTED, power.unsupported.clone());
+    let mut check =
+        Check::passed(CheckName::Power, valid_message(facts, &power, reads_across_leader_change))
+            .figure("concurrency_max", power.concurrency.max)
+            .figure("concurrency_mean", power.concurrency.mean)
+            .figure("reads_across_leader_change", reads_across_leader_change);
+    if unmatched > 0 {
+        let text = format!("{unmatched} answers did not match their requests");
+        check.add_doubt(Doubt::suspicious(text, UNMATCHED_HINT));
+        check.set_reason(Some(Reason::UnmatchedAnswers));
     }
+    check.details.unsupported.clone_from(&power.unsupported);
     if let Some(cas) = &power.cas {
-        check = check.fact("cas_success_rate", cas.success_rate);
+        check = check.figure("cas_success_rate", cas.success_rate);
     }
 
     // Show the errors of the operations that make the run weak, or else those of the whole work.
@@ -93,19 +83,25 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         && (weakness.is_some() || errors.are_mostly_errors())
     {
         check.warnings.push(text);
-        check = check.fact("errors", errors.to_json());
+        check = check.figure("errors", errors.to_json());
     }
 
-    if unmatched == 0
-        && let Some(weakness) = weakness
-    {
-        weakness.add_hint(&mut check, errors.failed());
+    if let Some(weakness) = weakness {
+        // If operations began to succeed only after the last heal, further ones do not help without a new fault.
+        let needs_fault = work.iter().copied().any(is_ok) && is_idle_until_last_heal(facts, &work);
+        let turn = if needs_fault { Turn::Round(None) } else { Turn::Operations };
+        check.add_doubt(weakness.doubt(errors.failed(), is_halted).with_turn(turn));
     }
 
     check.warnings.extend(functions::warnings(facts, &work));
-    if !has_ended_before_final_reads(facts) {
-        for f in &power.never_issued {
-            check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
+    let may_come_later = has_ended_before_final_reads(facts) && work.len() >= ENOUGH_OPERATIONS;
+    for f in facts.functions {
+        let subject = Subject::Case((*f).to_owned());
+        if !power.never_issued.iter().any(|never| never == f) {
+            check.tested.insert(subject);
+        } else if !may_come_later {
+            let doubt = Doubt::untested(subject, format!("no {f} was issued"), Doubt::MORE_TIME);
+            check.add_doubt(doubt.with_turn(Turn::Operations));
         }
     }
     check
@@ -143,23 +139,6 @@ fn valid_message(
 /// Returns whether the work began but the final reads did not. Some functions are only invoked in the final reads.
 fn has_ended_before_final_reads(facts: &Facts<'_>) -> bool {
     facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none()
-}
-
-/// Returns what the clients of a run in progress have yet to see.
-pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
-    let power = workloads::workload_coverage(facts.history, facts.functions);
-    let work = operations_of_work(facts);
-    let text = match (weakness(facts, &work, &power.never_ok), power.never_issued.first()) {
-        (Some(weakness), _) => weakness.message,
-        (None, Some(f)) if work.len() < ENOUGH_OPERATIONS => format!("no {f} was issued"),
-        (None, _) => return None,
-    };
-    // If operations began to succeed only after the last heal, further operations do not help without a new fault.
-    let needs_fault = work.iter().copied().any(is_ok) && is_idle_until_last_heal(facts, &work);
-    Some(Shortfall {
-        remedy: if needs_fault { Remedy::Round(None) } else { Remedy::Operations },
-        text,
-    })
 }
 
 /// Returns the operations that were invoked while clients worked. Those before the work, and those of the recovery and
@@ -294,25 +273,41 @@ pub(crate) fn unsuccessful(
     found.iter().filter(|function| is_expected(&function.f)).map(ToString::to_string).collect()
 }
 
-/// Warns of each needed answer that a valid history lacks.
-///
-/// The verdict stays valid: a correct system cannot be made to give these answers in every run, and a file may have been
-/// recorded to test something else.
-pub(crate) fn note_unseen_answers(
-    check: &mut Check,
-    needed: &[NeededAnswer],
-    history: &History,
-    counts: &BTreeMap<String, OutcomeCounts>,
-) {
-    if check.verdict != Verdict::Valid {
+/// Returns the needed answers that a history lacks although their functions have succeeded.
+fn unseen<'a>(needed: &'a [NeededAnswer], history: &History) -> Vec<&'a NeededAnswer> {
+    let has_succeeded =
+        |f: &&str| history.operations.iter().any(|call| call.f == *f && is_ok(call));
+    let is_unseen =
+        |it: &&NeededAnswer| it.functions.iter().all(has_succeeded) && !(it.is_in)(history);
+    needed.iter().filter(is_unseen).collect()
+}
+
+fn describe_unseen(NeededAnswer { lack, defect, .. }: &NeededAnswer) -> String {
+    format!("{lack}, so a system that {defect} might pass too")
+}
+
+/// Adds a doubt for each needed answer that a run lacks.
+pub(super) fn expect_answers(check: &mut Check, needed: &[NeededAnswer], facts: &Facts<'_>) {
+    let subject = |answer: &NeededAnswer| Subject::Case(answer.code.to_owned());
+    check.tested.extend(needed.iter().map(subject));
+    for answer in unseen(needed, facts.history) {
+        let doubt = Doubt::untested(subject(answer), describe_unseen(answer), Doubt::MORE_TIME);
+        check.add_doubt(doubt.with_turn(Turn::Operations));
+    }
+}
+
+/// Lists the needed answers that a valid history lacks. A file gets only a warning, because it may have been recorded
+/// to test something else.
+pub(crate) fn note_unseen_answers(check: &mut Check, needed: &[NeededAnswer], facts: &Facts<'_>) {
+    if check.verdict() != Verdict::Valid {
         return;
     }
-    let has_succeeded = |f: &&str| counts.get(*f).is_some_and(|count| count.ok > 0);
-    for NeededAnswer { code, functions, lack, defect, is_in, .. } in needed {
-        if functions.iter().all(has_succeeded) && !is_in(history) {
-            check.warnings.push(format!("{lack}, so a system that {defect} might pass too"));
-            check.push(UNSEEN_ANSWERS, *code);
-        }
+    let unseen = unseen(needed, facts.history);
+    if facts.nodes == 0 {
+        check.warnings.extend(unseen.iter().copied().map(describe_unseen));
+    }
+    if !unseen.is_empty() {
+        check.set_figure("unseen_answers", Vec::from_iter(unseen.iter().map(|answer| answer.code)));
     }
 }
 

@@ -98,7 +98,9 @@ fn node_answers<'a>(facts: &Facts<'a>, settle: Nanos) -> NodeAnswers<'a> {
         }
     }
 
-    answered_at_end.retain(|_, is_answered| !*is_answered);
+    // The check `crashes` reports a node that is down.
+    let crashed = facts.crashed_nodes();
+    answered_at_end.retain(|(_, node), is_answered| !*is_answered && !crashed.contains(node));
     NodeAnswers { ever_answered, unanswered: answered_at_end.into_keys().collect() }
 }
 

@@ -3,14 +3,16 @@
 
 use super::{Breach, invalid, source};
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
-use crate::verdicts::{Check, CheckName, Verdict, fact};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Turn};
 use records::values::text::{first_of, label};
 use records::{Assertion, AssertionKind, Stated, Statement};
 use std::collections::BTreeMap;
 
 /// The maximum length of an assertion's message in a sentence.
 const QUOTED_CHARACTERS: usize = 120;
+const UNSEEN_HINT: &str = "a longer `--time` or other `--faults` may reach that case";
+const UNREAD_HINT: &str = "`harness help assertions` has the form and the limits of a statement";
 
 /// Judges the stated assertions. Returns `None` if there are none, and none went unread.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
@@ -32,40 +34,38 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
 
     let mut broken = Vec::new();
     let mut unseen = Vec::new();
+    let mut held = Vec::new();
     for reports in by_id.values() {
         let (_, assertion) = reports[0];
         let has_held = reports.iter().any(|(_, report)| report.holds == Some(true));
         if let Some(first_breach) = reports.iter().find(|(_, report)| report.is_broken()) {
             broken.push(*first_breach);
-        } else if assertion.kind.must_be_seen() && !has_held {
-            unseen.push(never_seen(assertion));
+        } else if assertion.kind.must_be_seen() {
+            let case = Subject::Case(assertion.id.clone());
+            match has_held {
+                true => held.push(case),
+                false => unseen.push(Doubt::untested(case, never_seen(assertion), UNSEEN_HINT)),
+            }
         }
     }
 
     broken.sort_by_key(|(statement, _)| statement.time);
     let texts: Vec<String> = broken.iter().map(|(_, assertion)| what_broke(assertion)).collect();
-    let check = if let Some(message) = first_of(&texts) {
-        invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
-            .with_symptoms(texts)
-    } else if let Some(message) = first_of(&gaps) {
-        Check::of(CheckName::Assertions, Verdict::Unknown, message)
-    } else if let Some(message) = first_of(&unseen) {
-        let mut check = Check::of(CheckName::Assertions, Verdict::Unknown, message);
-        check.hints.push("a longer `--time` or other `--faults` may reach that case".to_owned());
-        check
-    } else {
-        Check::of(
-            CheckName::Assertions,
-            Verdict::Valid,
-            summary(by_id.keys().map(|(_, kind)| *kind)),
-        )
+    let mut check = match first_of(&texts) {
+        Some(message) => {
+            invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
+        }
+        None => Check::passed(CheckName::Assertions, summary(by_id.keys().map(|(_, kind)| *kind))),
     };
-
+    let never_held = Vec::from_iter(unseen.iter().map(|doubt| doubt.text.clone()));
+    check.add_doubts(gaps.iter().map(|gap| Doubt::suspicious(gap, UNREAD_HINT)));
+    check.add_doubts(unseen.into_iter().map(|doubt| doubt.with_turn(Turn::Round(None))));
+    check.tested.extend(held);
     Some(
         check
-            .fact("assertions", by_id.len())
-            .with(fact::NEVER_HELD, unseen)
-            .with(fact::UNREAD, gaps),
+            .figure("assertions", by_id.len())
+            .figure("never_held", never_held)
+            .figure("unread", gaps),
     )
 }
 
@@ -96,7 +96,7 @@ fn breach<'a>((statement, assertion): (&'a Statement, &Assertion)) -> Breach<'a>
     reasons
         .extend((!assertion.details.is_empty()).then(|| format!("Details: {}", assertion.details)));
     let signature = Signature::new(FailureKind::Assertion, &assertion.message);
-    let mut failure = DistinctFailure::new(signature, Gravity::WrongAnswer, what_broke(assertion));
+    let mut failure = Finding::new(signature, Gravity::WrongAnswer, what_broke(assertion));
     failure.time = Some(statement.time);
     Breach { statement, failure, headline: format!("{source}: {}", what_broke(assertion)), reasons }
 }

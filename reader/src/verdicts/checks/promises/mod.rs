@@ -10,8 +10,8 @@ mod tests;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise, role_sentence};
-use crate::verdicts::failures::DistinctFailure;
-use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation, fact};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
 use history::Nanos;
 use records::values::text::{label, printable};
 use records::{Stated, Statement};
@@ -26,11 +26,6 @@ pub(super) fn checks(statements: &[Statement], facts: &Facts<'_>) -> Vec<Check> 
         .into_iter()
         .chain(programs::check(statements, facts))
         .collect()
-}
-
-/// Returns whether the check awaits an assertion that must hold sometimes.
-pub(super) fn has_unseen_case(check: &Check) -> bool {
-    check.get(fact::NEVER_HELD).is_some_and(|unseen| !unseen.is_empty())
 }
 
 /// Says that quiet periods may be why `coverage` is unknown.
@@ -49,7 +44,7 @@ pub(super) fn quiet_until(statements: &[Statement]) -> Option<f64> {
 /// Something that went wrong at one moment.
 struct Breach<'a> {
     statement: &'a Statement,
-    failure: DistinctFailure,
+    failure: Finding,
     headline: String,
     reasons: Vec<String>,
 }
@@ -63,7 +58,7 @@ fn invalid(
 ) -> Check {
     let node = breaches.first().and_then(|first| first.statement.node);
     let mut check = Check::of(name, Verdict::Invalid, message).at_nodes(node.as_slice());
-    check.set_failures(breaches.iter().enumerate().map(|(position, breach)| DistinctFailure {
+    check.set_findings(breaches.iter().enumerate().map(|(position, breach)| Finding {
         violation: (position < EXPLAINED).then_some(position),
         ..breach.failure.clone()
     }));

@@ -2,9 +2,10 @@
 //! fault that it does not handle, so the verdict is then unknown.
 
 use super::{Breach, invalid, source};
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
+use crate::verdicts::{Check, CheckName, Doubt};
 use faults::{Capability, registry};
 use records::values::text::{first_of, label};
 use records::{Ending, ProgramRun, Stated, Statement};
@@ -37,7 +38,6 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     let mut doubts = Vec::new();
     let drivers = runs(statements).filter(|(_, run)| run.role.works()).count();
     let checks = runs(statements).filter(|(_, run)| run.role.checks()).count();
-    let mut has_failed_driver = false;
     for (statement, run) in runs(statements) {
         match &run.ending {
             Ending::Passed => {}
@@ -47,26 +47,23 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             Ending::Stopped if run.role.works() => {}
             _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}
             _ => {
-                has_failed_driver |= run.role.works();
                 let text = format!("{} {}", source(statement), run.ending);
-                doubts.push(label(&text, DOUBT_CHARACTERS));
+                let remedy = if run.role.works() { DRIVER_HINT } else { READ_LOGS };
+                doubts.push(Doubt::suspicious(label(&text, DOUBT_CHARACTERS), remedy));
             }
         }
     }
 
     let failed: Vec<String> = breaches.iter().map(|breach| breach.headline.clone()).collect();
-    let check = if let Some(message) = first_of(&failed) {
-        invalid(CheckName::Programs, message, breaches, facts).with_symptoms(failed)
-    } else if let Some(message) = first_of(&doubts) {
-        let mut check = Check::of(CheckName::Programs, Verdict::Unknown, message);
-        check.hints.extend(has_failed_driver.then(|| DRIVER_HINT.to_owned()));
-        check
-    } else {
-        let message =
-            format!("none failed: {drivers} beside the faults, {checks} after the last heal");
-        Check::of(CheckName::Programs, Verdict::Valid, message)
+    let mut check = match first_of(&failed) {
+        Some(message) => invalid(CheckName::Programs, message, breaches, facts),
+        None => Check::passed(
+            CheckName::Programs,
+            format!("none failed: {drivers} beside the faults, {checks} after the last heal"),
+        ),
     };
-    Some(check.fact("drivers", drivers).fact("checks", checks))
+    check.add_doubts(doubts);
+    Some(check.figure("drivers", drivers).figure("checks", checks))
 }
 
 /// Returns whether the fault killed or paused the node in whose container the program ran.
@@ -89,6 +86,6 @@ fn breach<'a>(statement: &'a Statement, run: &ProgramRun) -> Breach<'a> {
     // The failure has no time, because the program runs long after what it finds.
     let signature = Signature::new(FailureKind::Program, &statement.source);
     let title = format!("the check {} failed", statement.source);
-    let failure = DistinctFailure::new(signature, Gravity::WrongAnswer, title);
+    let failure = Finding::new(signature, Gravity::WrongAnswer, title);
     Breach { statement, failure, headline: format!("the check {source} failed"), reasons }
 }

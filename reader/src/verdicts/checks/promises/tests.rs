@@ -69,7 +69,7 @@ fn each_kind_of_assertion_has_its_verdict() {
     ] {
         let lines: Vec<Value> =
             evaluations.iter().map(|holds| assertion(1, kind, "a", *holds)).collect();
-        assert_eq!(judged(&lines)[0].verdict, expected, "{kind} {evaluations:?}");
+        assert_eq!(judged(&lines)[0].verdict(), expected, "{kind} {evaluations:?}");
     }
 }
 
@@ -96,7 +96,7 @@ fn the_earliest_violation_is_explained_with_its_moment_and_details() {
 fn a_line_that_was_not_understood_is_no_pass() {
     let gap = json!({"time": 1, "source": "n1", "event": "gap", "text": "it wrote `x`"});
     assert_eq!(
-        judged(&[assertion(1, "always", "a", Some(true)), gap])[0].verdict,
+        judged(&[assertion(1, "always", "a", Some(true)), gap])[0].verdict(),
         Verdict::Unknown
     );
 }
@@ -114,21 +114,21 @@ fn only_a_check_that_fails_accuses_the_system() {
         ("serial_driver", "failed", Unknown),
         ("serial_driver", "stopped", Valid),
     ] {
-        assert_eq!(judged(&[program(6, role, ending)])[0].verdict, expected, "{role} {ending}");
+        assert_eq!(judged(&[program(6, role, ending)])[0].verdict(), expected, "{role} {ending}");
     }
 
     // A broken program is excused only while a fault has stopped its own node.
     for (node, second, expected) in [("n2", 6, Valid), ("n1", 6, Unknown), ("n2", 12, Unknown)] {
         let mut killed = program(second, "anytime", "broken");
         killed["node"] = json!(node);
-        assert_eq!(judged(&[killed])[0].verdict, expected, "{node} at {second} s");
+        assert_eq!(judged(&[killed])[0].verdict(), expected, "{node} at {second} s");
     }
 }
 
 #[test]
 fn programs_must_meet_a_fault_and_be_able_to_fail() {
     let covered = |lines: &[Value]| judged(lines).pop().unwrap();
-    assert_eq!(covered(&[program(6, "serial_driver", "passed")]).verdict, Verdict::Valid);
+    assert_eq!(covered(&[program(6, "serial_driver", "passed")]).verdict(), Verdict::Valid);
     assert_eq!(
         covered(&[program(2, "serial_driver", "passed")]).message,
         "no program ran during a fault"
@@ -137,7 +137,7 @@ fn programs_must_meet_a_fault_and_be_able_to_fail() {
     let idle = covered(&[endless.clone(), assertion(1, "sometimes", "a", Some(true))]);
     assert!(idle.message.ends_with("nothing could fail"), "{idle:?}");
     assert_eq!(
-        covered(&[endless, assertion(1, "always", "a", Some(true))]).verdict,
+        covered(&[endless, assertion(1, "always", "a", Some(true))]).verdict(),
         Verdict::Valid
     );
 }

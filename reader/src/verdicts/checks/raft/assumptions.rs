@@ -17,6 +17,8 @@ pub(super) enum Guess {
     Meaning(RaftField),
     /// No other method does the work of this one.
     OnlyMethod(RaftField),
+    /// Only a leader sends appends. No field says so if the appends do not name their leader.
+    SenderLeads,
     /// A command has the same bytes whenever it is sent.
     Encoding,
     /// The log is not cleaned, which would leave gaps among its committed entries.
@@ -63,6 +65,7 @@ impl Assumptions {
     pub(super) fn confirms(&self, guess: Guess) -> bool {
         let field = match guess {
             Guess::Voters => return self.0.voters.is_some(),
+            Guess::SenderLeads => RaftField::AppendEntries,
             Guess::Encoding => RaftField::Command,
             Guess::NoCleaning => RaftField::Index,
             Guess::Name(field)
@@ -116,6 +119,11 @@ impl Assumptions {
             Guess::OnlyMethod(field) => {
                 settle(field, "may share its work with another method, which was called just before")
             }
+            Guess::SenderLeads => format!(
+                "`{}` names no leader, so a follower may have passed it on. If only leaders send it, add \"{}\" to the list `raft.confirm`, and run again",
+                self.name(RaftField::AppendEntries),
+                RaftField::AppendEntries.key()
+            ),
             Guess::Encoding => {
                 settle(RaftField::Command, "may give one command different bytes when it is sent again")
             }

@@ -72,6 +72,33 @@ impl Elections {
         named.is_some() && named == leader && !is_ambiguous && !self.has_appended(call)
     }
 
+    /// Suspects the sender of an append that names no leader, if another node has led its term and no vote says that
+    /// both were elected. Returns whether it did. The sender may be a follower, so the append is judged no further.
+    pub(super) fn suspect_rival(&self, message: RaftMessage, results: &mut RuleResults) -> bool {
+        let RaftCall { from: node, term, .. } = message.call;
+        let Some(election) = self.terms.get(&term).filter(|it| !it.has_double_vote) else {
+            return false;
+        };
+        let Some(rival) = election.leaders.values().next() else { return false };
+        let is_guess = !results.assumptions.confirms(Guess::SenderLeads);
+        if !is_guess || self.has_appended(message.call) {
+            return false;
+        }
+        if results.judges(UnelectedLeader, node) {
+            results.accuse(Violation {
+                rule: UnelectedLeader,
+                node,
+                headline: format!(
+                    "{node} sent an append in term {term}, beside {}",
+                    rival.call.from
+                ),
+                messages: vec![*rival, message],
+                guesses: vec![Guess::SenderLeads],
+            });
+        }
+        true
+    }
+
     /// Notes a request for a vote. `last_index` is that of the candidate's log.
     pub(super) fn on_candidacy(&mut self, message: RaftMessage, last_index: i64) {
         let Some(election) = self.election(message.call.term) else { return };

@@ -28,25 +28,15 @@ mod tests;
 mod voters;
 
 pub(crate) use proof::RaftProof;
+pub(crate) use results::RuleCoverage;
 pub use rules::RaftRules;
 
 use super::coverage::counted;
 use crate::verdicts::RaftRule;
-use crate::verdicts::fact::FactKey;
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature, UNTESTED_KINDS};
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
+use crate::verdicts::{Check, CheckName, Doubt, Subject};
 use records::values::text::thousands;
-use results::RuleCoverage;
 use std::collections::BTreeMap;
-
-/// The first violation of each rule, the earliest first.
-pub(crate) const PROOFS: FactKey<Vec<RaftProof>> = FactKey::new("proofs");
-/// How far each rule was judged.
-pub(crate) const RULES: FactKey<BTreeMap<RaftRule, RuleCoverage>> = FactKey::new("rules");
-/// The first violation of each rule that rests on a guess.
-pub(crate) const SUSPICIONS: FactKey<Vec<RaftProof>> = FactKey::new("suspicions");
-/// The rules that had no message to judge, with the reason and its remedy. One sentence for each reason.
-pub(crate) const UNJUDGED: FactKey<Vec<String>> = FactKey::new("unjudged");
 
 impl RaftRules {
     /// Returns the result for the records so far.
@@ -57,19 +47,19 @@ impl RaftRules {
         }
 
         let is_any_judged = rules.values().any(|coverage| coverage.messages > 0);
-        let mut check = match (self.results.proofs.first(), self.results.suspicions.first()) {
-            (Some(first), _) => self.invalid(first),
-            (None, Some((_, first))) => self.suspected(first),
-            (None, None) if !is_any_judged => self.undecided(),
-            (None, None) => Check::of(CheckName::Raft, Verdict::Valid, self.summary(&rules)),
+        let mut check = match self.results.proofs.first() {
+            Some(first) => self.invalid(first),
+            None if !is_any_judged => Check::doubted(CheckName::Raft, self.undecided()),
+            None => Check::passed(CheckName::Raft, self.summary(&rules)),
         };
+        self.add_suspicions(&mut check);
         if self.results.proofs.is_empty() {
             check.warnings = self.omissions(&rules);
             let shifts = self.results.shifted.iter();
             check
                 .warnings
                 .extend(shifts.map(|field| self.results.assumptions.explain_shift(*field)));
-            check.set(UNJUDGED, self.unjudged(&rules));
+            check.details.unjudged = self.unjudged(&rules);
         }
 
         let is_suspected =
@@ -77,38 +67,32 @@ impl RaftRules {
         let untested = rules.iter().filter(|(rule, coverage)| {
             coverage.messages == 0 || coverage.left_out.is_some() || is_suspected(**rule)
         });
-        check.set(UNTESTED_KINDS, untested.map(|(rule, _)| FailureKind::Raft(*rule)).collect());
-        check.with(RULES, rules).fact("messages", self.messages)
+        check.details.untested_kinds = untested.map(|(rule, _)| FailureKind::Raft(*rule)).collect();
+        check.details.rules = rules;
+        check.figure("messages", self.messages)
     }
 
     fn invalid(&self, first: &RaftProof) -> Check {
-        let mut check = Check::of(CheckName::Raft, Verdict::Invalid, &first.headline);
+        let mut check = Check::passed(CheckName::Raft, &first.headline);
         check.set_moment(first.time().unwrap_or_default());
-        check.set_failures(self.results.proofs.iter().map(failure));
+        check.set_findings(self.results.proofs.iter().map(failure));
         check.set_broken_rule(first.rule.promise());
-        check.at_nodes(&[first.node]).with(PROOFS, self.results.proofs.clone())
+        check.details.proofs.clone_from(&self.results.proofs);
+        check.at_nodes(&[first.node])
     }
 
-    fn suspected(&self, first: &RaftProof) -> Check {
-        let mut hints = Vec::new();
-        let mut suspicions = Vec::<RaftProof>::new();
+    fn add_suspicions(&self, check: &mut Check) {
         for (guess, proof) in &self.results.suspicions {
-            let hint = self.results.assumptions.explain(*guess);
-            if !hints.contains(&hint) {
-                hints.push(hint);
-            }
-            if suspicions.iter().all(|known| known.rule != proof.rule) {
-                suspicions.push(proof.clone());
+            let RaftProof { rule, headline, .. } = proof;
+            let text =
+                format!("{} may be broken, but that rests on a guess: {headline}", rule.code());
+            let remedy = self.results.assumptions.explain(*guess);
+            check.hints.push(remedy.clone());
+            check.add_doubt(Doubt::suspicious(text, remedy));
+            if check.details.suspicions.iter().all(|known| known.rule != *rule) {
+                check.details.suspicions.push(proof.clone());
             }
         }
-
-        let message = format!(
-            "{} may be broken, but that rests on a guess: {}",
-            first.rule.code(),
-            first.headline
-        );
-        Check { hints, ..Check::of(CheckName::Raft, Verdict::Unknown, message) }
-            .with(SUSPICIONS, suspicions)
     }
 
     fn summary(&self, rules: &BTreeMap<RaftRule, RuleCoverage>) -> String {
@@ -125,7 +109,7 @@ impl RaftRules {
         }
     }
 
-    fn undecided(&self) -> Check {
+    fn undecided(&self) -> Doubt {
         let (message, hint) = match (self.messages, self.unread) {
             (0, 0) if self.results.judges_any() => (
                 "no RequestVote or AppendEntries passed the relays".to_owned(),
@@ -140,10 +124,7 @@ impl RaftRules {
                 "switch the compression of gRPC off, and check that `raft` names the file of these nodes",
             ),
         };
-        Check {
-            hints: vec![hint.to_owned()],
-            ..Check::of(CheckName::Raft, Verdict::Unknown, message)
-        }
+        Doubt::untested(Subject::of_check(CheckName::Raft), message, hint)
     }
 
     /// Returns one warning for each event after which rules were left out.
@@ -182,12 +163,12 @@ fn by_reason(reasons: impl Iterator<Item = (RaftRule, String)>) -> BTreeMap<Stri
     codes
 }
 
-fn failure(proof: &RaftProof) -> DistinctFailure {
+fn failure(proof: &RaftProof) -> Finding {
     let signature = Signature::new(FailureKind::Raft(proof.rule), "");
-    DistinctFailure {
+    Finding {
         headline: proof.headline.clone(),
         time: proof.time(),
         seen_right: proof.steps.first().map(|step| step.time),
-        ..DistinctFailure::new(signature, Gravity::WrongAnswer, proof.rule.title())
+        ..Finding::new(signature, Gravity::WrongAnswer, proof.rule.title())
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct RaftMessage {
 }
 
 /// The first time that a rule was broken.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RaftProof {
     pub(crate) rule: RaftRule,
     /// The node that broke the rule.
@@ -26,7 +26,7 @@ pub(crate) struct RaftProof {
 }
 
 /// A message of a proof, or a restart between two of them.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ProofStep {
     pub(crate) time: Nanos,
     pub(crate) from: NodeId,

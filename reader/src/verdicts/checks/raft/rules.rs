@@ -122,7 +122,9 @@ impl RaftRules {
 
         acknowledgements.on_contact(to, term, from);
         // A follower that passes on its leader's append is not judged as a leader.
-        if elections.is_passed_on(message.call, named_leader) {
+        if elections.is_passed_on(message.call, named_leader)
+            || (named_leader.is_none() && elections.suspect_rival(message, results))
+        {
             return acknowledgements.distrust(to, term);
         }
         let is_first = !elections.has_appended(message.call);

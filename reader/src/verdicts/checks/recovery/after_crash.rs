@@ -21,7 +21,7 @@ pub(super) fn stays_silent(
     patience: Duration,
 ) -> bool {
     let crashes = Vec::from_iter(facts.observations.iter().filter_map(Observation::crash));
-    if crashes.is_empty() || plan.failover_limit().is_none() {
+    if crashes.is_empty() {
         return false;
     }
 

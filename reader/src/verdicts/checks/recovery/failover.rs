@@ -1,18 +1,16 @@
 //! The claim `survives`: while a minority is cut off, killed or paused, the other nodes must serve.
 //!
 //! A silence is a violation only if the system states a limit, the cluster was whole, and every remaining node was asked
-//! after the limit. Any other long silence, and a run without a failover, gets a warning.
+//! after the limit. Any other long silence is a doubt, unless the run has also seen the claim kept.
 
 use super::absences::{Absence, Finder, Silence};
 use super::after_crash;
 use super::proof::doubt_of_load;
 use crate::verdicts::causes::errors::ErrorCounts;
-use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::fact;
-use crate::verdicts::failures::{DistinctFailure, FailureKind, UNTESTED_KINDS, failures_of};
-use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use crate::verdicts::failures::{FailureKind, Finding};
+use crate::verdicts::{Check, CheckName, Doubt, Reason, Subject, Turn, Verdict, Violation};
 use faults::Round;
 use faults::class_name;
 use history::{Kind, NodeId};
@@ -53,75 +51,53 @@ pub(in crate::verdicts) fn add_to(
     let suspect = review.suspect();
     let is_seen = review.has_seen_failover();
     match (review.missed_limit(), suspect) {
-        (Some(late), _) => check = join(check, late),
+        (Some(late), _) => check = check.join(late),
         (None, Some((absence, silence))) => {
-            let warning = review.warning(absence, silence);
-            // The harness chose faults that prove nothing, and the system was never seen to keep its claim.
-            if !is_seen && is_drawn(plan) && review.outlasts_limit(silence) {
-                check = join(check, Check::of(CheckName::Recovery, Verdict::Unknown, warning));
+            let class = &absence.fault.fault;
+            let subject = if is_seen { failover_in(class) } else { Subject::failover() };
+            let text = format!(
+                "no failover happened, so `survives` is unproven: {}",
+                describe(absence, silence)
+            );
+            // Without a limit, one failover is all that the system claims.
+            if is_seen && (plan.failover_limit().is_none() || !is_drawn(plan)) {
+                check.warnings.push(format!("{text}; {}", review.remedy()));
             } else {
-                check.warnings.push(warning);
+                let turn = is_drawn(plan).then(|| Turn::Round(Some(class.clone())));
+                check.add_doubt(Doubt { turn, ..Doubt::untested(subject, text, review.remedy()) });
             }
         }
         (None, None) if !is_seen && review.must_test_failover() => {
-            check.warn_of_time(review.why_untested());
+            check.details.unjudged.push(review.why_untested());
         }
-        (None, None) if !is_seen => check.warnings.extend(review.warning_of_idle_majority()),
+        (None, None) if !is_seen => check.details.unjudged.extend(review.idle_majority()),
         (None, None) => {}
     }
 
-    check.set(fact::FAILOVER_SEEN, is_seen);
     if after_crash::stays_silent(&evidence.facts, plan, &claim, SHORTEST_SILENCE.min(claim.limit)) {
-        check.set(fact::SILENT_AFTER_CRASH, true);
+        check.add_doubt(Doubt::untested(
+            Subject::failover(),
+            "no write has succeeded since a crash that the system claims to survive",
+            "fix the crash, or add faults that kill, pause or cut off the leader",
+        ));
+    } else if is_seen {
+        let failovers = review.absences.iter().filter(|absence| absence.is_failover);
+        check.tested.extend(failovers.map(|absence| failover_in(&absence.fault.fault)));
+        check.tested.insert(Subject::failover());
     }
-    if (!is_seen || suspect.is_some()) && check.verdict != Verdict::Invalid {
-        check.push(UNTESTED_KINDS, FailureKind::Reason(Reason::NoFailover));
+    if (!is_seen || suspect.is_some()) && check.verdict() != Verdict::Invalid {
+        check.details.untested_kinds.push(FailureKind::Reason(Reason::NoFailover));
     }
-    check
+    check.figure("failover_seen", is_seen)
 }
 
-/// Asks a run in progress for a longer fault, if a silence was too brief to be judged.
-pub(in crate::verdicts) fn shortfall(
-    evidence: &Evidence<'_>,
-    plan: &PlanRecord,
-) -> Option<Shortfall> {
-    if plan.failover_limit().is_none() || !is_drawn(plan) {
-        return None;
-    }
-    let claim = super::claim(&evidence.facts, &evidence.properties(), &plan.kinds);
-    let review = Review::new(evidence, plan, &claim);
-    let (absence, _) = review.suspect().filter(|_| review.missed_limit().is_none())?;
-    let class = absence.fault.fault.clone();
-    let text = format!("no failover happened during a {class}");
-    Some(Shortfall { remedy: Remedy::OptionalRound(class), text })
+/// Returns the case of a failover during a fault of this class.
+fn failover_in(class: &str) -> Subject {
+    Subject::Case(format!("failover-in-{class}"))
 }
 
 fn is_drawn(plan: &PlanRecord) -> bool {
     plan.rounds.iter().any(|round| round.name != Round::WRITTEN)
-}
-
-/// Returns the worse of two results, with the failures of both. Of two equal ones, that of the calm periods stays.
-fn join(mut calm: Check, mut late: Check) -> Check {
-    let mut failures = failures_of(std::slice::from_ref(&calm));
-    if late.verdict > calm.verdict {
-        // The proofs belong to the check that is dropped, so its failures must not point to them.
-        failures.iter_mut().for_each(|failure| failure.violation = None);
-        late.set_failures(late.failures().into_iter().chain(failures));
-        if calm.verdict != Verdict::Valid {
-            late.warnings.push(calm.message);
-        }
-        return late;
-    }
-
-    if late.verdict == Verdict::Invalid {
-        let without_proof = |failure| DistinctFailure { violation: None, ..failure };
-        failures.extend(late.failures().into_iter().map(without_proof));
-        calm.set_failures(failures);
-        calm.add_reason(Reason::NoFailover);
-    } else {
-        calm.warnings.push(late.message);
-    }
-    calm
 }
 
 /// The absences of a run.
@@ -202,7 +178,7 @@ impl<'a> Review<'a> {
         });
         // `min_by_key` takes the first of the worst.
         late.map(|(absence, silence)| self.judge(absence, silence, limit))
-            .min_by_key(|check| std::cmp::Reverse(check.verdict))
+            .min_by_key(|check| std::cmp::Reverse(check.verdict()))
     }
 
     /// Judges a silence that outlasted the `limit`.
@@ -226,9 +202,9 @@ impl<'a> Review<'a> {
         let verdict = if doubt.is_empty() { Verdict::Invalid } else { Verdict::Unknown };
         let message = format!("no failover in time: {}{doubt}", describe(absence, silence));
         let span = silence.span;
-        let mut check = Check::of(CheckName::Recovery, verdict, &message)
-            .with(fact::PERIOD_SECONDS, (span.from.as_seconds(), span.to.as_seconds()))
-            .with(fact::LIMIT_SECONDS, limit.as_secs_f64());
+        let mut check = Check::of(CheckName::Recovery, verdict, &message);
+        check.details.period_seconds = Some((span.from.as_seconds(), span.to.as_seconds()));
+        check.details.limit_seconds = Some(limit.as_secs_f64());
         check.set_reason(Some(Reason::NoFailover));
 
         let errors =
@@ -237,6 +213,7 @@ impl<'a> Review<'a> {
             check.hints.push(NO_FAILOVER_HINT.to_owned());
         }
         if verdict == Verdict::Unknown {
+            check.doubts[0].remedy = self.remedy();
             check.warnings.extend(errors);
             return check;
         }
@@ -263,11 +240,11 @@ impl<'a> Review<'a> {
             Violation { exact: true, sentences, ..Violation::default() },
         );
 
-        check.set_failures([DistinctFailure {
+        check.set_findings([Finding {
             time: Some(span.from),
             headline: message,
             violation: Some(0),
-            ..DistinctFailure::of_reason(Reason::NoFailover)
+            ..Finding::of_reason(Reason::NoFailover)
         }]);
         check.at_nodes(&remaining)
     }
@@ -327,9 +304,9 @@ impl<'a> Review<'a> {
         down.iter().any(|node| !absence.away.contains(node))
     }
 
-    /// Says that no failover happened, and what it takes to judge that.
-    fn warning(&self, absence: &Absence<'_>, silence: &Silence) -> String {
-        let advice = match self.plan.failover_limit() {
+    /// Says what it takes to judge a silence.
+    fn remedy(&self) -> String {
+        match self.plan.failover_limit() {
             None => {
                 "state a `recovery_limit` in the system's file to make a longer silence invalid"
                     .to_owned()
@@ -345,11 +322,7 @@ impl<'a> Review<'a> {
                 "to be judged, the fault must outlast the limit of {}, and begin that long after the last heal",
                 short(limit)
             ),
-        };
-        format!(
-            "no failover happened, so `survives` is unproven: {}; {advice}",
-            describe(absence, silence)
-        )
+        }
     }
 
     fn why_untested(&self) -> String {
@@ -358,17 +331,17 @@ impl<'a> Review<'a> {
         } else {
             "the leader is unknown, and the other nodes were not seen to serve without each node"
         };
-        format!("no failover was seen, so `survives` is untested: {why}")
+        format!("failover: {why}")
     }
 
-    /// Warns of a long absence in which the other nodes acknowledged no change, although it had no silence. The leader
+    /// Describes a long absence in which the other nodes acknowledged no change, although it had no silence. The leader
     /// may have served alone, or the others may have answered with conflicts.
-    fn warning_of_idle_majority(&self) -> Option<String> {
+    fn idle_majority(&self) -> Option<String> {
         let idle = self.absences.iter().find(|absence| {
             absence.served_after.is_none() && absence.time_alone >= SHORTEST_SILENCE
         })?;
         Some(format!(
-            "no failover was seen, so `survives` is untested: the other nodes acknowledged no write for {}, with {}",
+            "failover: the other nodes acknowledged no write for {}, with {}",
             short(idle.time_alone),
             idle.fault.caption()
         ))

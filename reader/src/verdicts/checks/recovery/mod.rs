@@ -21,8 +21,9 @@ mod tests;
 
 pub(super) use replay::asked;
 
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict, fact};
+use crate::verdicts::{Check, CheckName, Doubt, Subject};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::KindProfile;
@@ -58,29 +59,37 @@ pub(super) fn recovery_of(
     let last = (machine.period(), final_delays(facts, &machine));
     let periods = machine.earlier_delays().iter().chain([&last]);
     let mut late = Vec::new();
-    for (period, delays) in periods.clone() {
-        if let Some(check) = proof::judge(facts, *period, delays, &required) {
-            late.push((check, proof::failures(facts, *period, delays, properties.reads)));
+    let mut after_crash = Vec::new();
+    for (period, delays) in periods {
+        // A crash may explain a delay, so that delay is no failure of its own.
+        let (explained, own): (Vec<Delay>, Vec<Delay>) =
+            delays.iter().cloned().partition(|delay| stalls::follows_crash(facts, delay));
+        after_crash.extend(proof::judge(facts, *period, &explained, &required));
+        if let Some(mut check) = proof::judge(facts, *period, &own, &required) {
+            proof::add_findings(&mut check, facts, *period, &own, properties.reads);
+            late.push(check);
         }
     }
 
-    // Of the periods with the worst verdict, the earliest with a failure of its own is reported.
-    late.sort_by_key(|(check, failures)| (Reverse(check.verdict), failures.is_empty()));
-    let mut check = match late.first() {
-        Some((check, _)) => check.clone(),
-        None => last_period(facts, &machine, &required),
+    // Of the periods with the worst verdict, the earliest with a finding is reported.
+    late.sort_by_key(|check| (Reverse(check.verdict()), check.findings.is_empty()));
+    let mut check = match late.into_iter().reduce(Check::join) {
+        Some(check) => check,
+        None if after_crash.is_empty() => last_period(facts, &machine, &required),
+        None => Check::passed(CheckName::Recovery, ""),
     };
-    if check.verdict == Verdict::Valid
-        && let Some(message) = conflicts::describe(facts, &claim)
-    {
-        check = Check::of(CheckName::Recovery, Verdict::Unknown, message);
+    for Check { message, .. } in after_crash {
+        check.add_doubt(Doubt::untested(
+            Subject::Work,
+            format!("after a crash, {message}"),
+            READ_LOGS,
+        ));
     }
-    proof::set_failures(&mut check, late.into_iter().map(|(_, failures)| failures).collect());
-
-    for (_, delays) in periods {
-        proof::add_reasons(&mut check, facts, delays);
-    }
-    check.with(fact::LIMIT_SECONDS, facts.recovery_limit.as_secs_f64())
+    check.add_doubts(
+        conflicts::describe(facts, &claim).map(|text| Doubt::suspicious(text, READ_LOGS)),
+    );
+    check.details.limit_seconds = Some(facts.recovery_limit.as_secs_f64());
+    check
 }
 
 /// Returns the delays of the last calm period, including the services for which a client hung until the run ended.
@@ -152,24 +161,28 @@ fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> V
 /// The verdict is valid if there was no fault, or if every `required` service was seen to work in time. Otherwise it
 /// is unknown, and the message names the first gap in the evidence.
 fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
-    let check = |verdict, message: String| Check::of(CheckName::Recovery, verdict, message);
+    let doubted = |doubt| Check::doubted(CheckName::Recovery, doubt);
+    let untested = |text: &str| doubted(Doubt::untested(Subject::Work, text, READ_LOGS));
 
     if facts.has_no_work() {
-        return check(Verdict::Unknown, "the run ended before its work began".to_owned());
+        return untested("the run ended before its work began");
     }
     if facts.injections.is_empty() {
-        return check(Verdict::Valid, "nothing was broken, so nothing had to recover".to_owned());
+        return Check::passed(
+            CheckName::Recovery,
+            "no fault was injected, so nothing had to recover",
+        );
     }
-    let Some(healed) = facts.last_heal() else { return check(Verdict::Unknown, unhealed(facts)) };
+    let Some(healed) = facts.last_heal() else { return untested(&unhealed(facts)) };
     if let Some(gap) = gap_in_evidence(facts, machine, required, healed) {
-        return check(Verdict::Unknown, gap);
+        return untested(&gap);
     }
 
     let Some(took) = machine.services().filter_map(|(_, streak)| streak.took()).max() else {
-        return check(Verdict::Unknown, "no node was left to serve after the last heal".to_owned());
+        return untested("no node was left to serve after the last heal");
     };
-    if let Some(unread) = unread_keys(facts) {
-        return check(Verdict::Unknown, unread);
+    if let Some(text) = failing_function(machine).or_else(|| unread_keys(facts)) {
+        return doubted(Doubt::of_outage(machine.has_lost_node(), text, READ_LOGS));
     }
 
     let limit = short(facts.recovery_limit);
@@ -178,7 +191,9 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
         message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
     }
-    check(Verdict::Valid, message).fact("seconds", took.as_secs_f64())
+    let mut check = Check::passed(CheckName::Recovery, message);
+    check.details.seconds = Some(took.as_secs_f64());
+    check
 }
 
 /// Returns the first reason why the time after the last heal, at `healed`, does not prove a recovery.
@@ -224,12 +239,16 @@ fn gap_in_evidence(
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))
     } else {
-        let (function, count) = machine.failing_function()?;
-        format!(
-            "{function} worked before, but has since failed {count} times without a fault, and never succeeded"
-        )
+        return None;
     };
     Some(message)
+}
+
+fn failing_function(machine: &Recovery) -> Option<String> {
+    let (function, count) = machine.failing_function()?;
+    Some(format!(
+        "{function} worked before, but has since failed {count} times without a fault, and never succeeded"
+    ))
 }
 
 /// Says how many keys failed all their final reads. That proves no delay: a drain, for one, may take any time.

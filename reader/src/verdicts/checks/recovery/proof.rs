@@ -1,10 +1,11 @@
 //! Puts the delays of a calm period into words.
 
 use super::{rejoin, stalls};
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::failures::DistinctFailure;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
 use history::{NodeId, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
@@ -59,8 +60,8 @@ pub(super) fn judge(
         describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
 
     let span = (from, period.to.unwrap_or_else(|| facts.end()).as_seconds());
-    let mut check =
-        Check::of(CheckName::Recovery, verdict, message + excuse).with(fact::PERIOD_SECONDS, span);
+    let mut check = Check::of(CheckName::Recovery, verdict, message + excuse);
+    check.details.period_seconds = Some(span);
     check.set_reason(Some(reason));
     if may_be_unlisted_redirect(facts, delay) {
         check.hints.push(REDIRECT_HINT.to_owned());
@@ -68,8 +69,9 @@ pub(super) fn judge(
 
     if verdict != Verdict::Invalid {
         check.warnings = evidence;
+        READ_LOGS.clone_into(&mut check.doubts[0].remedy);
         if !facts.recovery_claimed && is_convincing(facts, delay) {
-            check.hints.push(CLAIM_HINT.to_owned());
+            CLAIM_HINT.clone_into(&mut check.doubts[0].remedy);
             check.set_moment(delay.wait.from);
         }
         return Some(check);
@@ -168,42 +170,31 @@ fn by_reason(facts: &Facts<'_>, delays: &[Delay]) -> Vec<(Reason, Vec<Delay>)> {
     groups
 }
 
-/// Records the reason of each delay that is a violation.
-pub(super) fn add_reasons(check: &mut Check, facts: &Facts<'_>, delays: &[Delay]) {
-    if facts.recovery_claimed {
-        by_reason(facts, delays).into_iter().for_each(|(reason, _)| check.add_reason(reason));
-    }
-}
-
-/// Returns the failures of a period. Without a claimed limit, only a delay that lasted until the run ended is one.
-pub(super) fn failures(
+/// Gives the check of a period its findings. Without a claimed limit, only a delay that lasted until the run ended is one.
+pub(super) fn add_findings(
+    check: &mut Check,
     facts: &Facts<'_>,
     period: CalmPeriod,
     delays: &[Delay],
     reads: &[&str],
-) -> Vec<DistinctFailure> {
-    let mut failures = Vec::new();
+) {
+    let mut findings = Vec::new();
     for (reason, mut delays) in by_reason(facts, delays) {
         delays.retain(|delay| {
-            let is_final = period.to.is_none() && !delay.wait.has_ended;
-            (facts.recovery_claimed || is_final) && !stalls::follows_crash(facts, delay)
+            facts.recovery_claimed || (period.to.is_none() && !delay.wait.has_ended)
         });
-        if let Some(Check { verdict, message, .. }) = judge(facts, period, &delays, &[]) {
-            let failure = stalls::failure(facts, period, reason, &delays, reads);
-            failures.push(DistinctFailure { verdict, headline: message, ..failure });
+        if let Some(alone) = judge(facts, period, &delays, &[]) {
+            let finding = stalls::failure(facts, period, reason, &delays, reads);
+            findings.push(Finding { verdict: alone.verdict(), headline: alone.message, ..finding });
         }
     }
-    failures
-}
 
-/// Records the failures of the late periods. The check describes the first period, and its first failure.
-pub(super) fn set_failures(check: &mut Check, mut periods: Vec<Vec<DistinctFailure>>) {
-    let Some(described) = periods.first_mut() else { return };
-    if let Some(first) = described.first_mut() {
+    // The check describes its first finding.
+    if let Some(first) = findings.first_mut() {
         first.headline.clone_from(&check.message);
         first.violation = (!check.violations.is_empty()).then_some(0);
+        check.set_findings(findings);
     }
-    check.set_failures(periods.into_iter().flatten());
 }
 
 /// Describes the times of a period, and the fault before it unless the period is the last.

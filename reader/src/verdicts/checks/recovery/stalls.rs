@@ -3,7 +3,7 @@
 use super::replay;
 use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
-use crate::verdicts::failures::DistinctFailure;
+use crate::verdicts::failures::Finding;
 use history::{Nanos, Operation, Outcome};
 use records::recovery::{Access, CalmPeriod, Claim, Delay, Duty, Service, time_between};
 use records::{Observation, Observed};
@@ -26,8 +26,8 @@ pub(super) fn failure(
     reason: Reason,
     delays: &[Delay],
     reads: &[&str],
-) -> DistinctFailure {
-    let mut failure = DistinctFailure::of_reason(reason);
+) -> Finding {
+    let mut failure = Finding::of_reason(reason);
     failure.time = delays.iter().map(|delay| delay.wait.from).min();
 
     // A stuck key has more exact times: those of its own last success and first failure.
@@ -51,7 +51,7 @@ pub(super) fn failure(
         Some(Outage::Function(name)) => (name, format!("`{name}` stopped working")),
     };
     failure.signature.detail = detail.to_owned();
-    DistinctFailure { title, ..failure }
+    Finding { title, ..failure }
 }
 
 /// Returns when the last success on a stuck key began, and when the first attempt after it had failed. That is often in

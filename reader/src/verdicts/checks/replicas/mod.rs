@@ -11,8 +11,10 @@
 //! committed entries are on a majority of disks and never lost; a leader commits only up to an
 //! entry of its own term; a node's indexes are in order, and it truncates only on a conflict.
 
+use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Doubt, Reason, Subject, Verdict};
 use history::NodeId;
 use records::Observed;
 use records::values::text::first_of;
@@ -25,7 +27,7 @@ pub(crate) struct Replica<'a> {
     pub(crate) differing: &'a BTreeMap<String, Option<String>>,
 }
 
-/// Compares the states of the nodes. The verdict is unknown if no two nodes reached the same index.
+/// Compares the states of the nodes. A node that cannot be compared with another is a doubt.
 /// Returns `None` if no node was asked, because the system does not provide digests or the run ended
 /// early.
 #[must_use]
@@ -44,12 +46,14 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
             Observed::Unsafe { text } => {
                 let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
                 let check = Check::of(CheckName::Replicas, Verdict::Invalid, message);
-                return Some(check.fact("differences", vec![text.clone()]));
+                return Some(check.figure("differences", vec![text.clone()]));
             }
             Observed::EqualReplicas { index, .. } => {
                 equal_indexes.insert(index);
             }
-            Observed::ReplicaUnknown { node, text } => uncompared.push(format!("{node}: {text}")),
+            Observed::ReplicaUnknown { node, text } if !facts.crashed_nodes().contains(node) => {
+                uncompared.push(format!("{node}: {text}"));
+            }
             _ => {}
         }
     }
@@ -79,35 +83,29 @@ fn compare_replicas(
 
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
         compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
-    let (verdict, message) = if let Some(message) = first_of(&differences) {
-        (Verdict::Invalid, message)
+    let mut check = Check::passed(CheckName::Replicas, "");
+    if let Some(message) = first_of(&differences) {
+        check.message = message;
+        check.set_reason(Some(Reason::DifferentStates));
+        check.set_findings([Finding::of_reason(Reason::DifferentStates).proved_first_by(&check)]);
     } else if let Some((index, replicas)) = compared.last() {
-        let mut message =
+        check.message =
             format!("{} nodes hold the same state at {position} {index}", replicas.len());
         if earlier_agreements > 0 {
-            message += &format!(", and {earlier_agreements} times before");
+            check.message += &format!(", and {earlier_agreements} times before");
         }
-        (Verdict::Valid, message)
-    } else {
-        let uncompared = uncompared.join(", ");
-        (
-            Verdict::Unknown,
-            format!("no two nodes could be compared at the same {position}: {uncompared}"),
-        )
-    };
-
-    let nodes_of_first_difference = nodes.into_iter().next().unwrap_or_default();
-    let mut check = Check::of(CheckName::Replicas, verdict, message)
-        .at_nodes(&nodes_of_first_difference)
-        .with(fact::POSITION, position.to_owned())
-        .fact("differences", differences);
-    check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
-
-    if verdict != Verdict::Unknown && !uncompared.is_empty() {
-        let uncompared = uncompared.join(", ");
-        check.warnings.push(format!("the states of some nodes were not compared: {uncompared}"));
     }
-    check
+
+    if !uncompared.is_empty() {
+        let what = match compared.is_empty() {
+            true => format!("no two nodes could be compared at the same {position}"),
+            false => "the states of some nodes were not compared".to_owned(),
+        };
+        let text = format!("{what}: {}", uncompared.join(", "));
+        check.add_doubt(Doubt::untested(Subject::of_check(CheckName::Replicas), text, READ_LOGS));
+    }
+    check.details.position = Some(position.to_owned());
+    check.at_nodes(nodes.first().map_or(&[], Vec::as_slice)).figure("differences", differences)
 }
 
 /// Compares each node with the largest group of nodes that agree, and describes those that differ. Each description
@@ -224,7 +222,7 @@ mod tests {
     #[test]
     fn equal_states_are_valid() {
         let check = judged(vec![replica(1, 9, "7"), replica(2, 9, "7")]).unwrap();
-        assert_eq!(check.verdict, Verdict::Valid);
+        assert_eq!(check.verdict(), Verdict::Valid);
         assert_eq!(check.message, "2 nodes hold the same state at index 9");
     }
 
@@ -232,7 +230,7 @@ mod tests {
     fn the_node_that_differs_from_most_is_named_with_a_key() {
         let nodes = vec![replica(1, 9, "7"), replica(2, 9, "8"), replica(3, 9, "8")];
         let check = judged(nodes).unwrap();
-        assert_eq!(check.verdict, Verdict::Invalid);
+        assert_eq!(check.verdict(), Verdict::Invalid);
         assert_eq!(
             check.message,
             "n1 has applied the same entries as n2 and n3 (up to index 9), but holds other data: \
@@ -251,7 +249,7 @@ mod tests {
     #[test]
     fn different_states_at_different_indexes_prove_nothing() {
         let check = judged(vec![replica(1, 9, "7"), replica(2, 10, "8")]).unwrap();
-        assert_eq!(check.verdict, Verdict::Unknown);
+        assert_eq!(check.verdict(), Verdict::Unknown);
         assert!(check.message.ends_with("n1 was at index 9, n2 was at index 10"), "{check:?}");
     }
 
@@ -259,9 +257,12 @@ mod tests {
     fn a_node_that_was_not_compared_is_named_in_a_warning() {
         let nodes = vec![replica(1, 9, "7"), replica(2, 9, "7"), silent(3)];
         let check = judged(nodes).unwrap();
-        assert_eq!(check.verdict, Verdict::Valid);
+        assert_eq!(check.verdict(), Verdict::Valid);
         assert!(check.warnings[0].ends_with("n3: no answer in 3 s"), "{check:?}");
-        assert_eq!(judged(vec![replica(1, 9, "7"), silent(2)]).unwrap().verdict, Verdict::Unknown);
+        assert_eq!(
+            judged(vec![replica(1, 9, "7"), silent(2)]).unwrap().verdict(),
+            Verdict::Unknown
+        );
     }
 
     #[test]

@@ -22,8 +22,8 @@ mod windows;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise};
-use crate::verdicts::failures::DistinctFailure;
-use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, CheckName, Doubt, Explanation, Overlap, Subject, Verdict, Violation};
 use accesses::Accesses;
 use comparison::Comparison;
 use faults::{Fault, Receipt, Restore, RestoreOutcome};
@@ -50,7 +50,7 @@ enum Defect {
 }
 
 impl Defect {
-    fn failure(self, check: &Check) -> DistinctFailure {
+    fn failure(self, check: &Check) -> Finding {
         let (code, title) = match self {
             Self::Unusable => ("unusable", "a complete backup cannot be restored"),
             Self::Torn => ("torn", "a backup holds only a part of a transaction"),
@@ -62,7 +62,7 @@ impl Defect {
             Self::Misordered => ("misordered", "a backup holds elements in a wrong order"),
             Self::Unwritten => ("unwritten", "a backup holds a value that no operation left"),
         };
-        DistinctFailure::of_check(check, code, title)
+        Finding::of_check(check, code, title)
     }
 }
 
@@ -161,14 +161,9 @@ impl RestoreSummary {
     /// Returns the check: invalid if a backup was wrong, unknown if none was compared, and otherwise valid. It warns
     /// of backups that failed or went unchecked.
     fn check(&self, facts: &Facts<'_>) -> Check {
-        let obstacle = self.undecided.last().or(self.not_taken.last());
         let (verdict, message) = match (&self.objections[..], self.compared) {
             ([(interval, first), more @ ..], _) => {
                 (Verdict::Invalid, and_more(&headline(*interval, first), more.len()))
-            }
-            ([], 0) => {
-                let why = obstacle.map_or("none was begun", String::as_str);
-                (Verdict::Unknown, format!("no backup was checked: {}", label(why, MAX_CHARACTERS)))
             }
             ([], 1) => {
                 (Verdict::Valid, "1 backup restored a state that the cluster had".to_owned())
@@ -180,14 +175,23 @@ impl RestoreSummary {
 
         let mut check = Check::of(CheckName::Restores, verdict, message)
             .at_nodes(&[])
-            .with_symptoms(self.objections.first().map(|(at, first)| headline(*at, first)))
-            .fact("compared", self.compared)
-            .fact("at_revision", self.at_revision)
-            .fact("wrong", self.objections.len())
-            .fact("not_taken", self.not_taken.len())
-            .fact("undecided", self.undecided.len());
+            .figure("compared", self.compared)
+            .figure("at_revision", self.at_revision)
+            .figure("wrong", self.objections.len())
+            .figure("not_taken", self.not_taken.len())
+            .figure("undecided", self.undecided.len());
 
-        if verdict != Verdict::Unknown
+        if self.compared == 0 {
+            let obstacle = self.undecided.last().or(self.not_taken.last());
+            let why = label(obstacle.map_or("none was begun", String::as_str), MAX_CHARACTERS);
+            let subject = Subject::of_check(CheckName::Restores);
+            check.add_doubt(Doubt::untested(
+                subject,
+                format!("no backup was checked: {why}"),
+                Doubt::MORE_TIME,
+            ));
+        }
+        if self.compared > 0
             && let Some(why) = self.undecided.last()
         {
             let count = self.undecided.len();
@@ -207,9 +211,14 @@ impl RestoreSummary {
             let violation = violation(&check, *interval, objection, facts);
             check.add_violation_at(interval.until, violation);
         }
-        if let Some((_, first)) = self.objections.first() {
-            check.set_failures([first.defect.failure(&check)]);
-        }
+        let findings =
+            self.objections.iter().enumerate().map(|(position, (at, objection))| Finding {
+                headline: capitalized(&headline(*at, objection)),
+                time: Some(at.until),
+                violation: (position < EXPLAINED).then_some(position),
+                ..objection.defect.failure(&check)
+            });
+        check.set_findings(Vec::from_iter(findings));
         check
     }
 }

@@ -141,7 +141,7 @@ fn a_true_state_is_never_accused() {
         let backups: Vec<Value> =
             (0..).zip(&states).map(|(n, keys)| restored(n + 1, keys, n, n)).collect();
         let check = judge(&history, &backups);
-        assert_eq!(check.verdict, Verdict::Valid, "{workload} {seed}: {}", check.message);
+        assert_eq!(check.verdict(), Verdict::Valid, "{workload} {seed}: {}", check.message);
         assert_eq!(check.facts["compared"], states.len());
     }
 }
@@ -165,7 +165,7 @@ fn without_overlap_exactly_the_states_of_the_interval_pass() {
         let backups = [restored(1, state(first), first, first), restored(2, &keys, first, last)];
         let check = judge(&history, &backups);
         let expected = if is_true { Verdict::Valid } else { Verdict::Invalid };
-        assert_eq!(check.verdict, expected, "{workload} {seed}: {keys:?}: {}", check.message);
+        assert_eq!(check.verdict(), expected, "{workload} {seed}: {keys:?}: {}", check.message);
         passed += u32::from(is_true);
     }
     assert!((150..1050).contains(&passed), "{passed}");
@@ -191,7 +191,7 @@ fn sequential(workload: &str, operations: &[(&str, Option<&str>, Value)]) -> His
 
 fn claim(history: &History, keys: Value, first: u64, last: u64) -> String {
     let check = judge(history, &[restored(1, &serde_json::from_value(keys).unwrap(), first, last)]);
-    assert_eq!((check.verdict, check.violations.len()), (Verdict::Invalid, 1));
+    assert_eq!((check.verdict(), check.violations.len()), (Verdict::Invalid, 1));
     check.message.strip_prefix("the backup of 0.0 s holds ").unwrap().to_owned()
 }
 
@@ -262,11 +262,11 @@ fn only_a_compared_backup_passes_and_only_an_unusable_one_fails() {
         (vec![cut, good.clone()], Verdict::Invalid, "cannot be restored: it is cut", 0),
     ] {
         let check = judge(&history, &backups);
-        assert_eq!((check.verdict, check.warnings.len()), (verdict, warnings), "{check:?}");
+        assert_eq!((check.verdict(), check.warnings.len()), (verdict, warnings), "{check:?}");
         assert!(check.message.ends_with(ending), "{check:?}");
     }
 
     // The states of `bank` cannot be compared.
     let check = judge(&sequential("bank", &[]), &[good]);
-    assert!(check.verdict == Verdict::Unknown && check.message.ends_with("not with `bank`"));
+    assert!(check.verdict() == Verdict::Unknown && check.message.ends_with("not with `bank`"));
 }

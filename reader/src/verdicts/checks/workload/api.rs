@@ -1,17 +1,25 @@
 //! Says what a run of the workload `api` has not tested.
 
-use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict};
+use serde::Deserialize;
+use serde_json::{Map, Value};
 use workloads::api::listed;
 
-pub(super) fn warn_of_gaps(check: &mut Check) {
-    let list = |name| check.get(FactKey::<Vec<String>>::new(name)).unwrap_or_default();
+/// `reported` is what the workload says about the history.
+pub(super) fn review(check: &mut Check, reported: &Map<String, Value>) {
+    let compared = reported.get("compared_after_fault").and_then(Value::as_u64);
+    check.details.has_news |= compared > Some(0);
+
+    let list = |name| {
+        let items = reported.get(name).and_then(|items| Vec::<String>::deserialize(items).ok());
+        items.unwrap_or_default()
+    };
     let never_sent = list("never_sent");
     let mut rejected = list("never_accepted");
     rejected.retain(|request| !never_sent.contains(request));
     let mut gaps =
         vec![("these fields changed by themselves, and were left out", list("self_changing"))];
-    if check.verdict != Verdict::Invalid {
+    if check.verdict() != Verdict::Invalid {
         gaps.extend([
             ("these requests were never accepted", rejected),
             ("these requests were never sent", never_sent),

@@ -2,7 +2,7 @@
 
 use super::failures::Occurrence;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Reason, Verdict, fact};
+use crate::verdicts::{Check, Doubt, Reason};
 use checker::transactions::Level;
 use history::{Nanos, NodeId, Operation, Outcome, value_text};
 use records::values::text::label;
@@ -21,18 +21,15 @@ pub(super) fn add(mut check: Check, verdict: &TransactionVerdict, facts: &Facts<
     check.warnings.extend(verdict.warnings.iter().cloned());
     // A history from a file has no nodes.
     let is_run = facts.nodes > 0;
-    if is_run && verdict.is_durability_in_doubt && check.verdict == Verdict::Valid {
-        check.verdict = Verdict::Unknown;
-        check.hints.push(
+    if is_run && verdict.is_durability_in_doubt && verdict.lost_writes == 0 {
+        check.add_doubt(Doubt::suspicious(
+            "a commit seems lost, and the final reads could not settle that",
             "final reads prove a loss only if all faults were healed, every node answered them, and a node showed \
-             a new write at once"
-                .to_owned(),
-        );
+             a new write at once",
+        ));
     }
-    match verdict.lost_writes {
-        0 => check,
-        count => check.with(fact::LOST_WRITES, count as u64),
-    }
+    check.details.lost_writes = verdict.lost_writes as u64;
+    check
 }
 
 /// Returns a lost commit if the last final read through some node lacks an acknowledged write.

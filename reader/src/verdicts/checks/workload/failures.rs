@@ -4,7 +4,7 @@
 
 use crate::verdicts::evidence::facts::completed;
 use crate::verdicts::explanation::{AnswerKind, WrongAnswer};
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity, Signature};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use crate::verdicts::{Check, Reason, Violation};
 use checker::CheckResult;
 use history::{History, Operation};
@@ -12,11 +12,11 @@ use records::values::text::label;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::api::Difference;
-use workloads::{AnomalySummary, Examination, JudgeOptions, Object, Rule, Workload};
+use workloads::{AnomalySummary, Examination, JudgeOptions, Rule, Workload};
 
 /// One occurrence of a failure.
 pub(super) struct Occurrence {
-    pub(super) failure: DistinctFailure,
+    pub(super) failure: Finding,
     /// Whether another failure of the check explains this one.
     pub(super) is_explained: bool,
 }
@@ -24,24 +24,24 @@ pub(super) struct Occurrence {
 impl Occurrence {
     fn new(kind: FailureKind, detail: &str, title: &str) -> Self {
         let signature = Signature::new(kind, detail);
-        Self::of_failure(DistinctFailure::new(signature, Gravity::WrongAnswer, title))
+        Self::of_failure(Finding::new(signature, Gravity::WrongAnswer, title))
     }
 
-    fn of_failure(failure: DistinctFailure) -> Self {
+    fn of_failure(failure: Finding) -> Self {
         Self { failure, is_explained: false }
     }
 
     pub(super) fn of_reason(reason: Option<Reason>) -> Self {
         Self::of_failure(match reason {
             None | Some(Reason::ContradictedChange | Reason::IllegalOrder) => {
-                DistinctFailure::of_answer_kind(FailureKind::ILLEGAL_ORDER)
+                Finding::of_answer_kind(FailureKind::ILLEGAL_ORDER)
             }
-            Some(reason) => DistinctFailure::of_reason(reason),
+            Some(reason) => Finding::of_reason(reason),
         })
     }
 
     pub(super) fn of_kind(kind: AnswerKind) -> Self {
-        Self::of_failure(DistinctFailure::of_answer_kind(match kind {
+        Self::of_failure(Finding::of_answer_kind(match kind {
             AnswerKind::LostWrite => FailureKind::LOST_WRITE,
             AnswerKind::MissedWrite => FailureKind::MissedWrite,
             AnswerKind::StaleRead => FailureKind::StaleRead,
@@ -104,21 +104,12 @@ impl Occurrence {
     }
 }
 
-/// Adds what holds for all `answers` of a kind: that a loss came after a crash, or that no resting key is lost.
-pub(super) fn note_evidence(
-    occurrences: &mut [Occurrence],
-    answers: &[WrongAnswer<'_>],
-    object: Object,
-) {
-    let follows_crash =
-        answers.iter().filter_map(|answer| answer.follows_crash).reduce(|a, b| a && b);
+/// Notes for the missed writes whether no resting key is lost.
+pub(super) fn note_resting_keys(occurrences: &mut [Occurrence], answers: &[WrongAnswer<'_>]) {
     let mut missed = answers.iter().filter(|answer| answer.kind == AnswerKind::MissedWrite);
     let has_all_resting_keys = missed.all(|answer| answer.has_all_resting_keys);
     for Occurrence { failure, .. } in occurrences {
-        // A sum does not show which add is lost.
-        if failure.gravity == Gravity::DataLoss && object != Object::Counter {
-            failure.follows_crash = follows_crash;
-        } else if failure.signature.kind == FailureKind::MissedWrite {
+        if failure.signature.kind == FailureKind::MissedWrite {
             failure.has_all_resting_keys = has_all_resting_keys;
         }
     }
@@ -210,8 +201,11 @@ pub(super) fn record<T>(check: &mut Check, mut occurrences: Vec<Occurrence>, com
         found.failure.violation = Some(place);
     }
 
-    occurrences.retain(|found| !found.is_explained);
-    check.set_failures(occurrences.into_iter().map(|found| found.failure));
+    // A violation always leaves a finding.
+    if occurrences.iter().any(|found| !found.is_explained) {
+        occurrences.retain(|found| !found.is_explained);
+    }
+    check.set_findings(occurrences.into_iter().map(|found| found.failure));
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::failures::Occurrence;
 use super::prove;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{AnswerKind, WrongAnswer};
-use crate::verdicts::failures::{DistinctFailure, FailureKind, Gravity};
+use crate::verdicts::failures::{FailureKind, Finding, Gravity};
 use crate::verdicts::{Reason, Violation};
 use checker::{CheckResult, Limits};
 use history::History;
@@ -50,7 +50,7 @@ pub(super) fn keep_misses_apart(occurrences: &mut [Occurrence]) {
     for found in
         occurrences.iter_mut().filter(|found| found.is_listed_as(&FailureKind::MissedWrite))
     {
-        let DistinctFailure { signature, title, .. } = Occurrence::of_reason(None).failure;
+        let Finding { signature, title, .. } = Occurrence::of_reason(None).failure;
         let failure = &mut found.failure;
         failure.headline = failure.headline.replace(&failure.title, &title);
         failure.signature = signature;

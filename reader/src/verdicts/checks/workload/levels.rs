@@ -1,8 +1,7 @@
 //! Adds the results for each isolation level to the check of a transactional history.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::fact::{self, LevelResult};
-use crate::verdicts::{Check, Dependency, Verdict};
+use crate::verdicts::{Check, Dependency, LevelResult, Verdict};
 use records::values::text::printable;
 use workloads::{IsolationResult, LevelVerdict};
 
@@ -20,46 +19,44 @@ pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
             row.text.clone_from(text);
         }
     }
-    add_table(check.with(fact::PROMISE, judged.promise.clone()), &judged.levels)
+    check.details.promise = Some(judged.promise.clone());
+    add_table(check, &judged.levels)
 }
 
 /// Adds the findings on `levels`, which are sorted from strong to weak.
-pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
-    let strongest = levels.iter().find(|found| found.ruling == checker::Verdict::Valid);
+pub(super) fn add_table(mut check: Check, levels: &[LevelVerdict]) -> Check {
     let result = |found: &LevelVerdict| LevelResult {
         level: found.level.to_owned(),
         verdict: super::convert_verdict(found.ruling),
         reason: found.reason.clone(),
     };
-    let levels = Vec::from_iter(levels.iter().map(result));
-    if levels.is_empty() {
-        return check;
+    check.details.levels = levels.iter().map(result).collect();
+    if !levels.is_empty() {
+        check.set_figure("strongest_level", check.strongest_level());
     }
     check
-        .with(fact::STRONGEST_LEVEL, strongest.map(|found| found.level.to_owned()))
-        .with(fact::LEVELS, levels)
 }
 
 /// Advises the strongest level that holds, unless a promise was stated. Built-in systems state theirs. After a loss, the
 /// caller gives no such advice, because it would hide the loss.
 pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
     let is_stated = facts.own_clients || facts.history.header.consistency.is_some();
-    if is_stated || check.verdict == Verdict::Valid {
+    if is_stated || check.verdict() == Verdict::Valid {
         return;
     }
-    let Some(level) = check.strongest_level() else { return };
-    check.set(fact::ADVISED_LEVEL, level);
+    check.details.advised_level = check.strongest_level();
 }
 
 impl Check {
     pub(crate) fn advice(&self) -> Option<String> {
-        let level = printable(self.get_str(fact::ADVISED_LEVEL)?);
+        let level = printable(self.details.advised_level.as_ref()?);
         Some(format!(
             "no promise was stated, so the default was checked; the strongest level that this history keeps is `--consistency {level}`"
         ))
     }
 
     pub(crate) fn strongest_level(&self) -> Option<String> {
-        self.get(fact::STRONGEST_LEVEL).flatten()
+        let mut levels = self.details.levels.iter();
+        Some(levels.find(|found| found.verdict == Verdict::Valid)?.level.clone())
     }
 }

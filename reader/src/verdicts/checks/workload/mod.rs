@@ -11,23 +11,27 @@ mod proofs;
 mod sums;
 mod wrong_answers;
 
-use super::coverage::overlapping;
+use super::coverage::{counted, overlapping};
 use crate::verdicts::evidence::facts::{Facts, completed};
 use crate::verdicts::explanation::{self, AnswerKind, EXPLAINED, Recording, explain};
 use crate::verdicts::{
-    Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
-    UnknownKey, Verdict, Violation, fact,
+    Blocked, Check, CheckName, Doubt, Earlier, EventPositions, OperationRow, OutcomeKind, Reason,
+    Step, Subject, UnknownKey, Verdict, Violation,
 };
 use checker::{CheckResult, Halt};
 use failures::Occurrence;
 use folding::Folding;
 use history::{History, Operation, Order, Outcome};
+use serde_json::Map;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{
     Alternatives, DecodeError, Examination, IsolationResult, JudgeOptions, Rule,
     TransactionVerdict, Workload,
 };
+
+const NO_ANSWERS: &str =
+    "only answers can be judged, so let the clients work for longer, or find out why they fail";
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
 /// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
@@ -43,15 +47,16 @@ pub(crate) fn workload(
     options: &JudgeOptions<'_>,
     stop_reason: &dyn Fn() -> String,
 ) -> Result<(Check, Vec<checker::Order>), DecodeError> {
-    let unknown =
-        |message| Ok((Check::new(workload.check(), Verdict::Unknown, message), Vec::new()));
     if facts.history.operations.is_empty() {
-        return unknown("the history has no operations");
+        let doubt = Doubt::untested(Subject::Work, "the history has no operations", NO_ANSWERS);
+        return Ok((doubted(workload, doubt), Vec::new()));
     }
 
     let judge = || judge_with_notation(workload, facts, options);
     let Ok(judged) = catch_unwind(AssertUnwindSafe(judge)) else {
-        return unknown("the checker itself failed, please report it with this history");
+        let doubt =
+            Doubt::suspicious("the checker itself failed", "please report it with this history");
+        return Ok((doubted(workload, doubt), Vec::new()));
     };
 
     let mut has_lost_write = false;
@@ -77,10 +82,10 @@ pub(crate) fn workload(
     };
 
     let mut check = models::add(check, workload, facts, options, has_lost_write);
-    for (name, value) in workload.facts(facts.history, options) {
-        check = check.fact(name, value);
-    }
-    api::warn_of_gaps(&mut check);
+    let figures = workload.facts(facts.history, options).into_iter();
+    let figures = Map::from_iter(figures.map(|(name, value)| (name.to_owned(), value)));
+    api::review(&mut check, &figures);
+    check.figures.extend(figures);
 
     let check = downgrade_if_weak(check, workload, facts);
     Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
@@ -148,7 +153,7 @@ fn classify(
     occurrences.append(&mut unproven);
     folding::keep_misses_apart(&mut occurrences);
 
-    failures::note_evidence(&mut occurrences, &answers, object);
+    failures::note_resting_keys(&mut occurrences, &answers);
     failures::record(check, occurrences, &mut advice);
 
     let recording = Recording { answers: &answers, ..recording };
@@ -330,26 +335,29 @@ fn replace_stop_reason(judgement: &mut CheckResult, stopped: &dyn Fn() -> String
 /// Returns the result for a history that is invalid only under an assumption, such as the initial
 /// value of a key. The verdict is unknown, and there is no counterexample.
 fn undecided(workload: &dyn Workload, found: Alternatives) -> Check {
-    let mut check = Check::new(workload.check(), Verdict::Unknown, found.message);
-    check.hints = found.hints;
-    check.warnings.push(found.conflict);
+    let remedy = found.hints.first().cloned().unwrap_or_default();
+    let check = doubted(workload, Doubt::suspicious(found.message, remedy));
+    Check { hints: found.hints, warnings: vec![found.conflict], ..check }
+}
+
+fn doubted(workload: &dyn Workload, doubt: Doubt) -> Check {
+    let mut check = Check::new(workload.check(), Verdict::Valid, "");
+    check.add_doubt(doubt);
     check
 }
 
-/// Changes the verdict from valid to unknown if the history cannot reveal a bug, or if its last line was not judged.
+/// Adds a doubt to a pass if the history cannot reveal a bug, or if its last line was not judged.
 fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
-    if check.verdict != Verdict::Valid {
+    if check.verdict() != Verdict::Valid {
         return check;
     }
     if facts.history.left_out {
-        check.verdict = Verdict::Unknown;
-        check.message = format!("{}, but the last line was not judged", check.message);
-        check.hints.push("if that line is complete, end it with a newline".to_owned());
+        let text = format!("{}, but the last line was not judged", check.message);
+        check.add_doubt(Doubt::suspicious(text, "if that line is complete, end it with a newline"));
     } else if let Some(nothing) =
         workloads::why_nothing_observed(&workload.properties(), facts.history)
     {
-        check.verdict = Verdict::Unknown;
-        check.message = nothing;
+        check.add_doubt(Doubt::untested(Subject::Work, nothing, NO_ANSWERS));
     }
     check
 }
@@ -367,14 +375,22 @@ fn render(
     let hints = hints(&judgement, workload);
 
     let mut check = Check::new(workload.check(), verdict, judgement.message)
-        .with(fact::ALGORITHMS, algorithms(&judgement.algorithms))
-        .fact("keys", judgement.partitions as u64)
-        .fact("keys_valid", judgement.valid as u64);
+        .figure("keys_valid", judgement.valid as u64);
+    check.details.keys = Some(judgement.partitions as u64);
+    check.details.algorithms = Some(algorithms(&judgement.algorithms));
     // A history with a single key also names the one algorithm that checked it.
     if let [(name, 1)] = Vec::from_iter(judgement.algorithms)[..]
         && judgement.partitions == 1
     {
-        check = check.with(fact::ALGORITHM, name.to_owned());
+        check.details.algorithm = Some(name.to_owned());
+    }
+
+    if verdict == Verdict::Invalid && !judgement.unknown.is_empty() {
+        let keys = counted(judgement.unknown.len() as u64, "key");
+        check.add_doubt(Doubt::suspicious(format!("the search left {keys} undecided"), ""));
+    }
+    for doubt in &mut check.doubts {
+        doubt.remedy = hints.first().cloned().unwrap_or_default();
     }
     check.hints = hints;
 

@@ -4,8 +4,8 @@
 //! any error text, so the check `clients` reports their mistakes instead.
 
 use crate::verdicts::evidence::facts::{Facts, completed};
-use crate::verdicts::failures::{DistinctFailure, FAILURES};
-use crate::verdicts::{Check, Reason, Verdict, fact};
+use crate::verdicts::failures::Finding;
+use crate::verdicts::{Check, Reason, Verdict};
 use history::{Operation, Outcome};
 use records::values::text::and_more;
 use workloads::Workload;
@@ -34,22 +34,17 @@ pub(super) fn invalidate_on_wrong_answer(
     let message = and_more(&first, total - 1);
 
     // A counterexample explains more than a wrong answer, so its message and its reason stay first.
-    if check.verdict == Verdict::Invalid {
+    if check.verdict() == Verdict::Invalid {
         check.message += &format!("; {message}");
     } else {
         check.message = message;
     }
     check.add_reason(Reason::WrongAnswer);
 
-    let mut failures = check.get(FAILURES).unwrap_or_default();
-    failures.push(DistinctFailure {
-        time,
-        headline: first,
-        ..DistinctFailure::of_reason(Reason::WrongAnswer)
-    });
-    check.set_failures(failures);
-    check.verdict = Verdict::Invalid;
-    check.with(fact::WRONG_ANSWERS, listed)
+    let finding = Finding { time, headline: first, ..Finding::of_reason(Reason::WrongAnswer) };
+    check.findings.push(Finding { check: check.name.clone(), ..finding });
+    check.details.wrong_answers = listed;
+    check
 }
 
 /// Describes the wrong answer to an operation, if it got one.
@@ -98,7 +93,7 @@ mod tests {
     #[test]
     fn a_wrong_answer_is_a_violation_that_names_operation_answer_and_node() {
         let check = judge(&["timeout", "protocol: a value"], true, Verdict::Valid);
-        assert_eq!(check.verdict, Verdict::Invalid);
+        assert_eq!(check.verdict(), Verdict::Invalid);
         let expected = "n2 gave a wrong answer to write 3 on key k1 (c1, 2.0 s): a value";
         assert_eq!(check.message, expected);
         let check = judge(&["protocol: a value"; 30], true, Verdict::Unknown);

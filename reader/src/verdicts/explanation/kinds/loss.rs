@@ -5,8 +5,9 @@
 //! was stale if the same node showed the change again. If neither was seen, as when the key was overwritten, the change is
 //! only known to have been missed.
 
+use super::super::Recording;
 use super::super::proof::has_failed;
-use super::super::{Recording, effects};
+use super::repeats::Repeat;
 use super::scan::{Miss, MissedChange, Returned, Scan, end};
 use super::{AnswerKind, WrongAnswer};
 use history::{NodeId, Operation};
@@ -80,7 +81,12 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
     let inquiries = inquiries(recording);
     let fates = fates(scan, &inquiries);
     let mut absent = scan.missed.iter().zip(&fates).filter(|(_, fate)| !fate.absence.is_empty());
-    let has_loss = absent.any(|(change, _)| !change.may_be_undone_by_repeat);
+    let repeat = |change: &MissedChange<'a>, miss: &Miss<'a>| {
+        Repeat::find(miss.old_write?, change.made, miss.operation, recording.observations)
+    };
+    let has_loss = absent.any(|(change, _)| {
+        !change.may_be_undone_by_repeat && repeat(change, &change.misses[0]).is_none()
+    });
 
     // A repeated write explains why a change is absent, so that change is no sign of a loss.
     let is_settled =
@@ -96,14 +102,10 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         }
     }
 
-    let faults = effects(recording.injections, recording.observations);
     let mut answers = Vec::new();
     for (change, Fate { absence, last_answers }) in scan.missed.iter().zip(&fates) {
-        let until_miss = change.made..=end(change.misses[0].operation);
-        let mut between = faults.iter().filter(|fault| until_miss.contains(&fault.start.0));
-        let follows_crash = between.any(|fault| fault.ends_processes());
-
-        for &Miss { operation, last_seen, returned, is_return_certain } in &change.misses {
+        for miss in &change.misses {
+            let Miss { operation, last_seen, returned, is_return_certain, .. } = *miss;
             let stays_away = !absence.is_empty() && !change.shows_again_at_node(operation);
             let is_back = match returned {
                 // The value that showed again may be the older one.
@@ -114,7 +116,9 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
                 }
                 Returned::Nowhere => false,
             };
+            let repeat = repeat(change, miss).filter(|_| !is_back);
             let kind = match stays_away {
+                _ if repeat.is_some() => AnswerKind::AppliedTwice,
                 true if has_loss => AnswerKind::LostWrite,
                 true => AnswerKind::AppliedTwice,
                 false if is_back => AnswerKind::StaleRead,
@@ -130,9 +134,9 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
             answers.push(WrongAnswer {
                 missed: Some(last_seen),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
-                may_be_lost: !outlives_miss,
+                may_be_lost: !outlives_miss && repeat.is_none(),
                 has_all_resting_keys: has_all_resting_keys && is_right_at_end,
-                follows_crash: is_lost.then_some(follows_crash),
+                repeat,
                 ..WrongAnswer::new(operation, kind)
             });
         }

@@ -4,6 +4,7 @@
 //! at all answers of the keys that have failed, and `loss` tells which of the missed changes are lost.
 
 mod loss;
+mod repeats;
 mod scan;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ mod tests;
 use super::Recording;
 use crate::verdicts::{Reason, Violation};
 use history::{History, Operation};
+use repeats::Repeat;
 use scan::Scan;
 use std::collections::BTreeMap;
 use workloads::{Culprit, Object};
@@ -43,8 +45,8 @@ pub(crate) struct WrongAnswer<'a> {
     pub(crate) is_explained: bool,
     /// For a missed write, whether the healed cluster had all resting keys at the end.
     pub(crate) has_all_resting_keys: bool,
-    /// Whether a fault had ended processes since that change was made. `None` unless it is lost.
-    pub(crate) follows_crash: Option<bool>,
+    /// The repeat of an older write that has undone the change.
+    pub(crate) repeat: Option<Repeat<'a>>,
 }
 
 /// Returns the wrong answers on the keys of `violations`, in the order of the history. The system must promise
@@ -104,7 +106,7 @@ impl<'h> WrongAnswer<'h> {
             may_be_lost: false,
             is_explained: false,
             has_all_resting_keys: false,
-            follows_crash: None,
+            repeat: None,
         }
     }
 
@@ -124,7 +126,7 @@ impl<'h> WrongAnswer<'h> {
         wrong.min_by_key(|answer| (answer.operation.end, is_unproven(answer)))
     }
 
-    /// Says what is known about a loss.
+    /// Says what is known about a loss, or about a repeat.
     pub(super) fn remark(&self) -> Option<String> {
         match self.kind {
             AnswerKind::LostWrite => Some(
@@ -134,7 +136,7 @@ impl<'h> WrongAnswer<'h> {
             AnswerKind::MissedWrite => {
                 Some("No later answer tells whether the change is lost.".to_owned())
             }
-            _ => None,
+            _ => self.repeat.map(|repeat| repeat.sentence()),
         }
     }
 }

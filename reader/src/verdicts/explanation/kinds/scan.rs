@@ -88,6 +88,8 @@ pub(super) struct Miss<'a> {
     pub(super) last_seen: &'a Operation,
     /// Where the change showed again afterwards.
     pub(super) returned: Returned,
+    /// The only write of the value that the answer shows.
+    pub(super) old_write: Option<&'a Operation>,
     /// Whether it showed again, and nothing else can have taken its place. In a sum, a late add can.
     pub(super) is_return_certain: bool,
 }
@@ -258,6 +260,7 @@ impl<'a> Scan<'a> {
                     operation: read,
                     last_seen,
                     returned,
+                    old_write: None,
                     is_return_certain,
                 });
                 if returned == Returned::AtSameNode {
@@ -292,7 +295,7 @@ impl<'a> Scan<'a> {
         &mut self,
         writes: &[Access<'a>],
         reads: &[Access<'a>],
-        initial: &Value,
+        initial: &'a Value,
         known_miss: Option<&'a Operation>,
     ) {
         let sources = Sources::new(writes, reads, initial);
@@ -319,7 +322,7 @@ impl<'a> Scan<'a> {
         writes: &[Access<'a>],
         reads: &[Access<'a>],
         found: &[Sighting<'a>],
-        sources: &Sources<'_>,
+        sources: &Sources<'a>,
         known_miss: Option<&Operation>,
     ) {
         let newest = newest_values(writes, found, sources);
@@ -379,8 +382,13 @@ impl<'a> Scan<'a> {
             };
 
             let is_return_certain = returned != Returned::Nowhere;
-            let miss =
-                Miss { operation: read, last_seen: change.operation, returned, is_return_certain };
+            let miss = Miss {
+                operation: read,
+                last_seen: change.operation,
+                returned,
+                old_write: repeated.copied(),
+                is_return_certain,
+            };
             missed
                 .entry((change.earliest, is_ambiguous))
                 .or_insert_with(new_change)

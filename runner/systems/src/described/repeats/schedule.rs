@@ -1,10 +1,11 @@
 //! Chooses the requests of a run that are repeated on purpose, and counts all repeats.
 
 use super::id::RequestId;
+use history::Nanos;
 use parking_lot::Mutex;
 use recording::exchanges::{self, Exchange};
-use records::RepeatCounts;
 use records::recovery::is_redirect;
+use records::{LateSending, RepeatCounts};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -21,6 +22,8 @@ const DELAYS_S: [u64; 4] = [1, 4, 10, 25];
 const AGE_LIMIT: Duration = Duration::from_secs(50);
 /// The most requests that wait for a late repeat.
 const MAX_WAITING: usize = 256;
+/// The most late repeats that a run records.
+const MAX_RECORDED: usize = 10_000;
 
 /// What the clients of a run share about repeats.
 pub struct RepeatSchedule {
@@ -36,6 +39,7 @@ struct ScheduleState {
     last_kept_at: Option<Instant>,
     waiting: Vec<LateRepeat>,
     counts: RepeatCounts,
+    sent: Vec<LateSending>,
 }
 
 /// The request of an operation that has ended.
@@ -56,6 +60,10 @@ impl RepeatSchedule {
 
     pub fn counts(&self) -> RepeatCounts {
         self.state.lock().counts
+    }
+
+    pub fn late_sendings(&self) -> Vec<LateSending> {
+        self.state.lock().sent.clone()
     }
 
     pub(super) fn may_repeat(&self, operation: &Value) -> bool {
@@ -136,6 +144,11 @@ impl LateRepeat {
         let outcome = self.exchange.extend(send).await;
         if let Some(schedule) = self.schedule.upgrade() {
             schedule.count(&outcome, self.was_answered, delay);
+            let after = [delay, self.ended_at.elapsed()].map(|time| Nanos(time.as_nanos() as u64));
+            let sent = &mut schedule.state.lock().sent;
+            if sent.len() < MAX_RECORDED {
+                sent.push(LateSending { invoked: self.exchange.invoked, after });
+            }
         }
     }
 }

@@ -35,7 +35,7 @@ fn a_difference_from_the_first_message_is_a_convention() {
         ),
     ] {
         let check = judge(script);
-        assert_eq!(check.verdict, Verdict::Valid, "{convention}: {}", check.message);
+        assert_eq!(check.verdict(), Verdict::Valid, "{convention}: {}", check.message);
     }
 }
 
@@ -47,7 +47,11 @@ fn a_shifted_index_causes_a_warning_unless_the_file_rules_it_out() {
 
     let reading =
         RaftReading { voters: Some(StatedVoters::All), ..confirming(&[RaftField::LeaderCommit]) };
-    assert_eq!(judge_with(reading, script).verdict, Verdict::Invalid, "entry 2 was sent to nobody");
+    assert_eq!(
+        judge_with(reading, script).verdict(),
+        Verdict::Invalid,
+        "entry 2 was sent to nobody"
+    );
 }
 
 #[test]
@@ -106,9 +110,9 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
         ),
     ] {
         let check = judge(&script);
-        assert_eq!(check.verdict, Verdict::Unknown, "{guess}: {}", check.message);
+        assert_eq!(check.verdict(), Verdict::Unknown, "{guess}: {}", check.message);
         assert!(check.hints[0].contains(key), "{guess}: {:?}", check.hints);
-        assert_eq!(judge_with(confirmation, &script).verdict, Verdict::Invalid, "{guess}");
+        assert_eq!(judge_with(confirmation, &script).verdict(), Verdict::Invalid, "{guess}");
     }
 }
 
@@ -143,10 +147,10 @@ fn a_violation_needs_no_key_once_messages_have_shown_what_the_fields_mean() {
 #[test]
 fn a_later_message_that_obeys_the_rule_turns_a_suspicion_into_a_proof() {
     let loss = format!("{START}; exit 3; 3>2 vote 2 0@0 no");
-    assert_eq!(judge(&loss).verdict, Verdict::Unknown, "no candidacy has shown a log yet");
+    assert_eq!(judge(&loss).verdict(), Verdict::Unknown, "no candidacy has shown a log yet");
 
     let check = judge(&format!("{loss}; 2>1 vote 3 2@1 yes"));
-    assert_eq!(check.verdict, Verdict::Invalid, "n2 shows what the field means");
+    assert_eq!(check.verdict(), Verdict::Invalid, "n2 shows what the field means");
     assert!(check.message.starts_with("n3 acknowledged entry 2"), "{}", check.message);
 }
 
@@ -158,7 +162,7 @@ fn a_guessed_name_makes_only_the_rules_that_read_it_unknown() {
 
     let check =
         judge_with(reading.clone(), &format!("{SEASONED}; 2>1 vote 5 5@4 yes; 3>1 vote 5 5@4 yes"));
-    assert_eq!(check.verdict, Verdict::Unknown, "a double vote needs voteGranted");
+    assert_eq!(check.verdict(), Verdict::Unknown, "a double vote needs voteGranted");
     assert_eq!(check.hints, ["`ok` was taken for voteGranted"]);
     let untested = check.get(UNTESTED_KINDS).unwrap();
     assert!(
@@ -167,14 +171,14 @@ fn a_guessed_name_makes_only_the_rules_that_read_it_unknown() {
     );
 
     let check = judge_with(reading, &format!("{SEASONED}; 1>2 append 4 5@4 [4f] 6 -"));
-    assert_eq!(check.verdict, Verdict::Invalid, "a commit does not");
+    assert_eq!(check.verdict(), Verdict::Invalid, "a commit does not");
 }
 
 #[test]
 fn a_sign_of_other_voters_leaves_out_the_majorities_unless_the_file_names_the_voters() {
     let script = format!("{SEASONED}; reconfiguration; 1>2 append 4 5@4 [4f] 6 -");
     let check = judge(&script);
-    assert_eq!(check.verdict, Verdict::Valid, "{}", check.message);
+    assert_eq!(check.verdict(), Verdict::Valid, "{}", check.message);
     assert!(
         check.warnings[0].ends_with(
             ": raft-unelected-leader, raft-commit-without-majority, raft-commit-of-old-term"
@@ -185,7 +189,7 @@ fn a_sign_of_other_voters_leaves_out_the_majorities_unless_the_file_names_the_vo
 
     let reading = RaftReading { voters: Some(StatedVoters::All), ..RaftReading::default() };
     assert_eq!(
-        judge_with(reading, &script).verdict,
+        judge_with(reading, &script).verdict(),
         Verdict::Invalid,
         "the file overrules the sign"
     );
@@ -196,7 +200,7 @@ fn a_witness_is_not_held_to_the_entries_that_it_gets() {
     let script = format!(
         "{SEASONED}; 1>2 append 4 5@4 [4f] 5 yes; 1>3 append 4 5@4 [4x] 5 yes; 2>3 vote 5 6@4 -; 1>3 vote 6 2@1 yes"
     );
-    assert_eq!(judge(&script).verdict, Verdict::Invalid, "n3 votes for an outdated log");
+    assert_eq!(judge(&script).verdict(), Verdict::Invalid, "n3 votes for an outdated log");
 
     let reading = RaftReading { witnesses: vec![NodeId(3)], ..confirming(&[RaftField::Command]) };
     let kinds = judge_with(reading, &script).failures();

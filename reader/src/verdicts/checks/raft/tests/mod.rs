@@ -123,8 +123,7 @@ fn failures(script: &str) -> Vec<String> {
         ..confirming(&[Term, LastLogIndex, LastLogTerm, LeaderCommit, Index, Command])
     };
     let failures = judge_with(reading, &format!("{START}; {script}")).failures();
-    let describe =
-        |failure: &DistinctFailure| format!("{}: {}", failure.signature.kind, failure.headline);
+    let describe = |failure: &Finding| format!("{}: {}", failure.signature.kind, failure.headline);
     failures.iter().map(describe).collect()
 }
 
@@ -253,12 +252,12 @@ fn safe_variants_are_not_accused() {
     ] {
         assert_eq!(failures(script), [""; 0], "with a file that confirms its fields: {script}");
         let check = judge(&format!("{START}; {script}"));
-        assert_eq!(check.verdict, Verdict::Valid, "{script}: {}", check.message);
+        assert_eq!(check.verdict(), Verdict::Valid, "{script}: {}", check.message);
     }
 
     let bootstrap =
         judge("2>3 vote 1 0@0 yes; 1>2 append 1 5@1 [] 5 no; 1>2 append 1 5@1 [1a] 9 yes");
-    assert_eq!(bootstrap.verdict, Verdict::Valid);
+    assert_eq!(bootstrap.verdict(), Verdict::Valid);
 }
 
 #[test]
@@ -275,7 +274,7 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
         assert_eq!(failures(&script).len(), count, "{script}");
     }
     let check = judge(&format!("{START}; unread"));
-    assert_eq!(check.verdict, Verdict::Valid);
+    assert_eq!(check.verdict(), Verdict::Valid);
     let start = "some rules of Raft were not judged from 0.1 s, when a message could not be read: raft-unelected-leader, ";
     assert!(check.warnings[0].starts_with(start), "{:?}", check.warnings);
     let untested = check.get(UNTESTED_KINDS).unwrap();
@@ -286,7 +285,7 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
 #[test]
 fn a_run_without_readable_messages_is_unknown() {
     for script in ["exit 1", "unread", "fault membership; 1>2 vote 1 0@0 yes"] {
-        assert_eq!(judge(script).verdict, Verdict::Unknown, "{script}");
+        assert_eq!(judge(script).verdict(), Verdict::Unknown, "{script}");
     }
 }
 
@@ -314,5 +313,5 @@ fn a_late_message_of_a_forgotten_term_accuses_nobody() {
         );
     }
     let check = judge(&(script + "; 1>3 append 5 6@5 [] 6 -"));
-    assert_eq!(check.verdict, Verdict::Valid, "{}", check.message);
+    assert_eq!(check.verdict(), Verdict::Valid, "{}", check.message);
 }

@@ -136,7 +136,7 @@ impl Run {
     /// Returns the verdict and the reason.
     fn result(&self) -> String {
         let check = self.check();
-        format!("{} {}", check.verdict, check.code().unwrap_or("-"))
+        format!("{} {}", check.verdict(), check.code().unwrap_or("-"))
     }
 }
 
@@ -366,7 +366,7 @@ fn a_busy_machine_does_not_explain_lasting_refusals() {
         ),
     ] {
         let check = starved(run);
-        assert_eq!(check.verdict, verdict, "{why}");
+        assert_eq!(check.verdict(), verdict, "{why}");
         assert_eq!(
             check.message.contains("overloaded"),
             is_machine_blamed,

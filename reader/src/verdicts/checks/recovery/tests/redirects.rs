@@ -13,7 +13,7 @@ fn an_unknown_redirect_counts_as_a_redirect() {
     let result = |run: Run| {
         run.judge(|facts| {
             recovery_of(&Facts { own_clients: false, ..*facts }, &Properties::DEFAULT, &[], &[])
-                .verdict
+                .verdict()
         })
     };
     let served = "write c ok 1 n2";
@@ -40,7 +40,7 @@ fn a_hint_names_the_keys_for_the_usual_answer_of_a_follower() {
         (follower("write b info status-OK", "write c info status-OK n2"), false, "no node leads"),
     ] {
         let check = run.check();
-        assert_eq!(check.verdict, Verdict::Invalid, "{why}");
+        assert_eq!(check.verdict(), Verdict::Invalid, "{why}");
         assert_eq!(check.hints.concat().contains("`unknown_redirect`"), has_hint, "{why}");
     }
 }

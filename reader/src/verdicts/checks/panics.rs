@@ -1,0 +1,82 @@
+//! Finds panics that no parser has recognised, and that their process survived.
+//!
+//! A logger may print a panic in any form, so such a line proves no crash. But a task may have died.
+
+use crate::verdicts::Doubt;
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::failures::shape;
+use faults::{Capability, registry};
+use history::{Nanos, NodeId};
+use records::event::Phase;
+use records::logs::{LogFile, LogReader};
+use records::values::text::{label, without_colours};
+use records::{ExitCause, Observed};
+use regex::bytes::Regex;
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+/// How long a process may take to end after a fatal panic.
+const EXIT_NANOS: u64 = 5_000_000_000;
+const LINE_BYTES: u64 = 2_048;
+const QUOTE_LIMIT: usize = 200;
+/// How many different lines of one node give a doubt.
+const DOUBT_LIMIT: usize = 10;
+const REMEDY: &str =
+    "`harness logs` shows the line; if it is a crash, let the process exit after a panic";
+
+/// Returns a doubt for each different line that reports a panic during the work or the recovery.
+pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
+    // The word stands alone, and is no part of a name such as `panic_on_error` or `panic.go`.
+    static PANIC: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#"(?i-u)(^|[\s"'\[(=])panic(ked)?($|[\s"'\]):,!])"#)
+            .expect("the pattern is valid")
+    });
+    let facts = &evidence.facts;
+    let (Some(folder), Some(work)) = (evidence.folder, facts.phase(Phase::Work)) else {
+        return Vec::new();
+    };
+    let stop = facts.phase(Phase::Stop).unwrap_or(Nanos(u64::MAX));
+
+    let mut doubts = Vec::new();
+    for node in (1..=facts.nodes).map(NodeId) {
+        let log = LogFile { name: node.to_string(), path: folder.node_log(node) };
+        let Ok(mut reader) = LogReader::open(&log, LINE_BYTES) else { continue };
+        // A line from before the work, such as a list of settings, may come again at each restart.
+        let mut seen = BTreeSet::new();
+        while seen.len() < DOUBT_LIMIT
+            && let Ok(Some(line)) = reader.next_line()
+        {
+            let Some(time) = line.time.filter(|_| PANIC.is_match(&line.bytes)) else { continue };
+            let text = String::from_utf8_lossy(&line.bytes);
+            let text = without_colours(text.trim());
+            if time < stop
+                && !is_explained(facts, node, time)
+                && seen.insert(shape(&text))
+                && time >= work
+            {
+                let text =
+                    format!("{node} logged a panic, and went on: {}", label(&text, QUOTE_LIMIT));
+                doubts.push(Doubt::suspicious(text, REMEDY));
+            }
+        }
+    }
+    doubts
+}
+
+/// Returns whether the check `crashes` has judged a panic at `time`, or a fault of the node's disk allows it.
+fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos) -> bool {
+    let is_judged = facts.observations.iter().any(|seen| match &seen.what {
+        Observed::SurvivedPanic { node: panicked, .. } => *panicked == node,
+        Observed::Exit { node: ended, cause, .. } => {
+            let is_own = !matches!(cause, ExitCause::Fault | ExitCause::Stop);
+            *ended == node && is_own && seen.time.0.abs_diff(time.0) <= EXIT_NANOS
+        }
+        _ => false,
+    });
+    let mut earlier = facts.injections.iter().filter(|fault| fault.began <= time);
+    is_judged
+        || earlier.any(|fault| {
+            fault.nodes.contains(&node) && registry::needs(&fault.fault, Capability::Disk)
+        })
+}
