@@ -324,7 +324,7 @@ mod tests {
         let sum = Totals::default();
         sum.options.cancelled.store(true, Ordering::Relaxed);
         let document = document_of(sum);
-        assert_eq!(document.checks[0].verdict, Verdict::Unknown, "{:?}", document.checks[0]);
+        assert_eq!(document.checks[0].verdict(), Verdict::Unknown, "{:?}", document.checks[0]);
         assert_eq!(Exit::from(document.verdict), Exit::Unknown);
     }
 
@@ -351,10 +351,10 @@ mod tests {
             Totals { event_counts: REQUIRED_EVENTS.map(count).into(), ..Totals::default() }
                 .coverage()
         };
-        assert_eq!(event_counts("none").verdict, Verdict::Valid);
+        assert_eq!(event_counts("none").verdict(), Verdict::Valid);
         for name in REQUIRED_EVENTS {
             let check = event_counts(name);
-            assert_eq!(check.verdict, Verdict::Unknown);
+            assert_eq!(check.verdict(), Verdict::Unknown);
             assert!(check.message.contains(name), "{check:?}");
         }
     }

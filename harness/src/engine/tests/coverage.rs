@@ -20,12 +20,12 @@ fn only_an_outage_after_writes_of_the_work_tests_durability() {
         format!("[[entry]]\nat = '{at}s'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n")
     };
     let early = read_only_at_first().schedule(&outage(1)).run("--time 9s").expect(Exit::Unknown);
-    assert_eq!(early.check("coverage").facts["durability"], "untested");
+    assert_eq!(early.published("coverage")["durability"], "untested");
     let late = read_only_at_first()
         .schedule(&(outage(1) + &outage(6)))
         .run("--time 9s")
         .expect(Exit::Valid);
-    assert_eq!(late.check("coverage").facts["durability"], "crash");
+    assert_eq!(late.published("coverage")["durability"], "crash");
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
         });
         let run = system.run(&flags).expect(Exit::Valid);
         assert!(run.lines("faults.jsonl").len() > 1, "seed {seed}");
-        assert_eq!(run.check("coverage").facts["durability"], "crash");
+        assert_eq!(run.published("coverage")["durability"], "crash");
     }
 }
 
@@ -53,7 +53,7 @@ fn a_model_that_allows_lost_writes_tests_no_durability() {
     for (model, tested) in [("causal", "crash"), ("pram", "untested")] {
         let flags = format!("--faults kill --min-time 9s --consistency {model}");
         let run = Simulation::of_file("durable = true").run(&flags);
-        assert_eq!(run.check("coverage").facts["durability"], tested);
+        assert_eq!(run.published("coverage")["durability"], tested);
     }
 }
 
@@ -66,15 +66,15 @@ fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
     });
     let outage = "[[entry]]\nat = '500ms'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n";
     let run = system.schedule(outage).run("--nodes 1 --keys 1+ --rate 100 --time 9s");
-    assert_eq!(run.expect(Exit::Valid).check("coverage").facts["durability"], "crash");
+    assert_eq!(run.expect(Exit::Valid).published("coverage")["durability"], "crash");
 }
 
 #[test]
 fn a_run_of_all_goes_on_until_every_class_is_tested_unless_its_time_is_fixed() {
     let system = || Simulation::default().restarting_in(Duration::from_secs(2));
     let fixed = system().run("--faults all --time 1s");
-    let counts = &fixed.check("coverage").facts["classes"];
+    let counts = &fixed.published("coverage")["classes"];
     assert!(counts["tested"].as_u64() < counts["available"].as_u64(), "{counts}");
     let extended = system().run("--faults all --min-time 1s").expect(Exit::Valid);
-    assert_eq!(extended.check("coverage").facts["classes"]["tested"], counts["available"]);
+    assert_eq!(extended.published("coverage")["classes"]["tested"], counts["available"]);
 }

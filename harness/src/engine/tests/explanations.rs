@@ -190,8 +190,10 @@ fn explanations_are_true_and_name_the_planted_cause() {
             continue;
         }
 
-        let origins = run.verdict().checks.iter().filter_map(|check| check.facts.get("origin"));
-        let line: String = origins.filter_map(|origin| origin["fault"].as_str()).collect();
+        let origins =
+            run.verdict().checks.iter().map(|check| serde_json::json!(check)["origin"].take());
+        let line: String =
+            origins.filter_map(|origin| origin["fault"].as_str().map(str::to_owned)).collect();
         verify_report(&run);
         let is_named = verify_sentences(&run, &line);
         let failures = &run.verdict().failures;

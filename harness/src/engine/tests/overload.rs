@@ -55,7 +55,7 @@ fn an_overloaded_system_gets_a_lower_rate_and_then_its_faults() {
     let recorded = rates::lowered(&run.folder);
     std::fs::remove_file(run.folder.root().join("rates.json")).unwrap();
     assert_eq!(rates::lowered(&run.folder), recorded, "an earlier release left only the warning");
-    assert_eq!(run.check("power").verdict, Verdict::Valid);
+    assert_eq!(run.check("power").verdict(), Verdict::Valid);
 }
 
 #[test]

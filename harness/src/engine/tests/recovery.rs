@@ -78,7 +78,7 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
         let exact = run("--time 4s");
         let open = run("--min-time 4s").expect(Exit::Valid);
         assert_eq!(
-            exact.check("coverage").verdict,
+            exact.check("coverage").verdict(),
             Verdict::Unknown,
             "4 s are too short for three classes"
         );
@@ -141,7 +141,7 @@ fn a_lost_node_ends_the_run_unless_the_others_are_still_tested() {
         let run =
             system.run(&format!("--time 40s --rate 10 --faults {flags}")).expect(Exit::Invalid);
         assert_eq!(run.took < SECOND * 25, ends_early, "{flags}: {:?}", run.took);
-        assert_ne!(run.check("recovery").verdict, Verdict::Invalid);
+        assert_ne!(run.check("recovery").verdict(), Verdict::Invalid);
     }
 }
 
@@ -200,7 +200,7 @@ fn warns(run: &SimulatedRun, words: &str) -> bool {
 }
 
 fn has_seen_failover(run: &SimulatedRun) -> bool {
-    run.check("recovery").facts["failover_seen"] == true
+    run.published("recovery")["failover_seen"] == true
 }
 
 const LIMIT: &str = "recovery_limit = '5s'\nprobe = 'x'\n";
@@ -274,7 +274,7 @@ fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
         let flags = format!("--time 14s --nodes {nodes}");
         let run = without_failover(keys).schedule(&schedule).run(&flags);
         let check = run.check("recovery");
-        assert_eq!(check.verdict, Verdict::Valid, "{why}: {check:?}");
+        assert_eq!(check.verdict(), Verdict::Valid, "{why}: {check:?}");
         assert!(warning.is_none_or(|words| warns(&run, words)), "{why}: {check:?}");
     }
 }
@@ -307,8 +307,8 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
         (without_failover("probe = 'x'"), &[(4, 1)], false, "there is no limit"),
     ] {
         let run = after_crashes(system, crashes);
-        let facts = &run.check("recovery").facts;
-        assert_eq!(facts.contains_key("silent_after_crash"), is_noted, "{why}");
+        let check = run.published("recovery");
+        assert_eq!(check.get("silent_after_crash").is_some(), is_noted, "{why}");
 
         let failures = &run.verdict().failures;
         assert!(failures.iter().all(|failure| failure.id().starts_with("crash-")), "{why}");
@@ -324,11 +324,11 @@ fn the_others_are_asked_even_if_every_client_waits_for_the_lost_node() {
     let schedule = fault_of_n1(2, 9, PARTITION).replace("n1", "n3");
     let correct = Simulation::of_file(LIMIT).editing(pin_to_last_node);
     let run = correct.schedule(&schedule).run("--time 13s");
-    assert_eq!(run.check("recovery").verdict, Verdict::Valid);
+    assert_eq!(run.check("recovery").verdict(), Verdict::Valid);
 
     // The only client follows the leader, which is cut off.
     let run = without_failover(LIMIT).schedule(&fault_of_n1(2, 9, PARTITION));
-    assert_eq!(run.run("--time 13s --clients 1").check("recovery").verdict, Verdict::Invalid);
+    assert_eq!(run.run("--time 13s --clients 1").check("recovery").verdict(), Verdict::Invalid);
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn a_majority_is_not_accused_unless_each_of_its_nodes_was_asked() {
     let run = system.schedule(&fault_of_n1(2, 9, PARTITION)).run("--time 13s --workload g-set");
 
     let check = run.check("recovery");
-    assert_eq!(check.verdict, Verdict::Unknown, "{check:?}");
+    assert_eq!(check.verdict(), Verdict::Unknown, "{check:?}");
     assert!(check.message.contains("not every other node was asked"), "{check:?}");
 }
 
@@ -446,7 +446,7 @@ fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
         without_failover("recovery_limit = '60s'\nprobe = 'x'").run("--faults all --time 20s");
     assert!(warns(&run, "no failover happened") && warns(&run, "`--time "));
     assert!(!has_seen_failover(&run));
-    assert_eq!(run.check("recovery").facts["untested_kinds"][0], "no-failover");
+    assert_eq!(run.published("recovery")["untested_kinds"][0], "no-failover");
 }
 
 #[test]
@@ -485,7 +485,7 @@ fn a_leader_that_serves_alone_does_not_prove_a_failover() {
         let run = system.schedule(&fault_of_n1(2, 9, PARTITION)).run("--time 13s");
 
         let check = run.check("recovery");
-        assert_eq!(check.verdict, verdict, "{why}: {check:?}");
+        assert_eq!(check.verdict(), verdict, "{why}: {check:?}");
         assert!(check.message.contains(words) || warns(&run, words), "{why}: {check:?}");
     }
 }

@@ -86,7 +86,7 @@ fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
 #[test]
 fn one_client_does_everything() {
     let run = Simulation::default().run("--faults none --nodes 1 --clients 1 --time 5s");
-    assert_eq!(run.expect(Exit::Valid).check("power").verdict, Verdict::Valid);
+    assert_eq!(run.expect(Exit::Valid).check("power").verdict(), Verdict::Valid);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn stale_reads_and_lost_writes_end_a_run_that_fails_fast() {
         (Simulation::default().losing_writes(), "kill"),
     ] {
         let run = system.fail_fast().run(&format!("--faults {faults} --time 10m"));
-        assert_eq!(run.check("linearizable").verdict, Verdict::Invalid, "{faults}");
+        assert_eq!(run.check("linearizable").verdict(), Verdict::Invalid, "{faults}");
         assert!(run.took < SECOND * 60, "{:?}", run.took);
         assert_eq!(run.judge_again().verdict, Verdict::Invalid);
     }
@@ -110,7 +110,7 @@ fn a_node_must_serve_within_the_limit_after_the_last_heal() {
             let is_down = call.node == N2 && call.heals == 1 && call.since_heal < outage;
             if is_down { Reply::Refuse("down") } else { Reply::Slow(SECOND / 10) }
         });
-        assert_eq!(system.run("--time 5s").check("recovery").verdict, verdict, "{outage:?}");
+        assert_eq!(system.run("--time 5s").check("recovery").verdict(), verdict, "{outage:?}");
     }
 }
 
@@ -120,7 +120,7 @@ fn the_run_waits_for_a_replica_that_lags() {
         .at(SECOND, |cluster| cluster.set_lagging(N2, true))
         .at(SECOND * 8, |cluster| cluster.set_lagging(N2, false))
         .run("--faults none --time 5s");
-    assert_eq!(run.check("replicas").verdict, Verdict::Valid);
+    assert_eq!(run.check("replicas").verdict(), Verdict::Valid);
     assert_eq!(run.took.as_secs(), 8, "the run ends when n2 catches up, 3 s after the work");
 }
 
@@ -138,7 +138,7 @@ fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
     assert!(message.split(' ').find_map(|word| word.parse::<f64>().ok()) >= Some(4.0), "{message}");
 
     let run = stuck("start_limit = '4s'").run("--time 2s").expect(Exit::Unknown);
-    assert_eq!(run.check("crashes").verdict, Verdict::Valid);
+    assert_eq!(run.check("crashes").verdict(), Verdict::Valid);
 }
 
 #[test]
@@ -148,7 +148,10 @@ fn the_time_of_a_restart_does_not_run_while_another_fault_is_in_effect() {
     let system = || Simulation::of_file("recovery_limit = '3s'").restarting_in(SECOND * 4);
     let run = system().schedule(&format!("{slow}{KILL}")).run("--time 5s");
     assert_eq!(run.check("crashes").message, "every exit was injected (1)");
-    assert_eq!(system().schedule(KILL).run("--time 5s").check("crashes").verdict, Verdict::Invalid);
+    assert_eq!(
+        system().schedule(KILL).run("--time 5s").check("crashes").verdict(),
+        Verdict::Invalid
+    );
 }
 
 #[test]
@@ -160,7 +163,7 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
     assert_eq!(run.took.as_secs(), 6, "the run ends with the crash");
 
     let crashes = run.check("crashes");
-    assert_eq!(crashes.verdict, Verdict::Invalid);
+    assert_eq!(crashes.verdict(), Verdict::Invalid);
     let quote = "(exit code 1): ValueError: the log is damaged (node.py:7)";
     assert!(crashes.message.contains(quote), "{}", crashes.message);
 
@@ -197,7 +200,7 @@ fn a_client_may_refuse_what_its_system_does_not_support() {
     let run = system.run("--clients 4 --rate 100 --time 4s --faults none").expect(Exit::Valid);
 
     let power = run.check("power");
-    assert_eq!(power.verdict, Verdict::Valid);
+    assert_eq!(power.verdict(), Verdict::Valid);
     assert!(power.message.ends_with("no cas and no delete here"), "{power:?}");
     // The clients stop using an operation after its first refusal. Until then, each of the four may have invoked it
     // once.
@@ -215,7 +218,7 @@ fn the_second_signal_leaves_at_once() {
     let once = system().run("--time 60s").expect(Exit::Interrupted);
     assert!(once.events.contains(&(SECOND, Event::Stopping)));
     assert_eq!(
-        (once.took.as_secs(), once.check("linearizable").verdict),
+        (once.took.as_secs(), once.check("linearizable").verdict()),
         (3, Verdict::Valid),
         "the run waits for the restart of 3 s, and then judges"
     );

@@ -104,7 +104,7 @@ fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
         let system = Simulation::of_file(&format!("probe = 'x'\ndurable = {is_durable}"));
         let flags = format!("--faults partition,kill,pause --time 3m --nodes {nodes} --clients 10");
         let run = system.run(&flags).expect(Exit::Valid);
-        assert_eq!(run.check("coverage").facts["durability"] == "crash", is_durable);
+        assert_eq!(run.published("coverage")["durability"] == "crash", is_durable);
 
         let receipts = run.lines("faults.jsonl");
         let speedups =

@@ -6,7 +6,7 @@ use super::result::Doubt;
 use super::*;
 use crate::batch::{CopyTrials, FailureRate, SeriesTrials, failed_code};
 use faults::Random;
-use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
+use reader::verdicts::failures::{Finding, Gravity};
 use reader::verdicts::{Check, OutcomeCounts, Verdict};
 use records::limits::{Limit, LimitNote};
 use records::values::seed::Seed;

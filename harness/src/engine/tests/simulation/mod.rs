@@ -4,7 +4,7 @@
 //! let run = Simulation::of_file("recovery_limit = '10s'")
 //!     .replying(|call| if call.heals == 2 { Reply::Refuse("down") } else { Reply::Serve })
 //!     .run("--faults kill --time 60s --seed 3");
-//! assert_eq!(run.check("recovery").verdict, Verdict::Invalid);
+//! assert_eq!(run.check("recovery").verdict(), Verdict::Invalid);
 //! ```
 //!
 //! The plan, the engine, the deployment, the nemesis, the run folder and the verdict are the real ones. `cluster` is
@@ -267,6 +267,11 @@ impl SimulatedRun {
 
     pub(super) fn check(&self, name: &str) -> &Check {
         self.verdict().checks.iter().find(|check| check.name == name).expect(name)
+    }
+
+    /// Returns a check as `verdict.json` has it.
+    pub(super) fn published(&self, name: &str) -> Value {
+        serde_json::json!(self.check(name))
     }
 
     /// Judges the folder as `harness check` does.
