@@ -26,6 +26,8 @@ const TITLE_LIMIT: usize = 240;
 const HEADLINE_LIMIT: usize = 500;
 /// How many usual lines in a row may lie between a trace and what led to it.
 const INTERLEAVED_LINES: usize = 2;
+/// How many usual lines in a row may lie between the last words. After more, the process has worked on.
+const SHUTDOWN_LINES: usize = 20;
 
 /// What names a crash, and which of its lines count.
 struct Identity {
@@ -170,7 +172,9 @@ impl Identity {
 fn last_words(lines: &[OutputLine<'_>]) -> Vec<usize> {
     let last = |is_wanted: fn(&OutputLine<'_>) -> bool| {
         let all = Vec::from_iter((0..lines.len()).filter(|at| is_wanted(&lines[*at])));
-        all[all.len().saturating_sub(LABEL_LINES)..].to_vec()
+        let mut groups = all.chunk_by(|earlier, later| later - earlier <= SHUTDOWN_LINES + 1);
+        let last = groups.next_back().unwrap_or_default();
+        last[last.len().saturating_sub(LABEL_LINES)..].to_vec()
     };
     match last(|line| !line.is_usual()) {
         none if none.is_empty() => last(|line| !line.is_repeated && !line.shape.is_empty()),

@@ -1,16 +1,17 @@
-//! Tests the signatures of crashes. `testdata/traces` has the output of small real programs, with other folders.
+//! Tests the ids and the patterns of crashes. `testdata/traces` has the output of small real programs, with other folders.
 
 use super::Finding;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use records::fatal_error::uncaught;
 use records::logs::crash::record;
+use regex::bytes::RegexBuilder;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Each trace with the hash in its id, and its title.
+/// Each output with the hash in its id, and its title. The id of a crash with a trace never changes.
 const TRACES: &str = r#"
-cpp-assert        2189d5 store: store.cc: void store::Log::Check(): Assertion `last' failed. · function unknown
-cpp-exception     99e16c terminate called after throwing an instance of 'std::out_of_range' / what():  vector::_M_range_check: __n (which is …) >= this->size() (which is …) · function unknown
+cpp-assert        14866e store: store.cc: void store::Log::Check(): Assertion `last' failed. · no trace
+cpp-exception     b44a58 terminate called after throwing an instance of 'std::out_of_range' what(): vector::_M_range_check: __n (which is …) >= this->size() (which is …) · no trace
 cpp-sanitizer     81b038 ==…==ERROR: AddressSanitizer: SEGV on unknown address … (pc … bp … sp …) (store.cc) · in store::Log::Cut, called by store::Apply
 cpp-signal        258fb7 SIGSEGV · in _ZN5store3Log3CutEv, called by _ZN5store5ApplyEi
 erlang-boot       ac8dde init terminating in do_boot ({{badmatch · in store:cut, called by store:apply_entry
@@ -23,7 +24,7 @@ java-wrapped      063c90 java.lang.IndexOutOfBoundsException (Store.java) · in 
 node-assert       4b040c AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: (as.js) · in truncate, called by Timeout.apply [as _onTimeout]
 node-cause        81191d TypeError: Cannot read properties of undefined (reading 'term') (cause.js) · in vote, called by step
 node-library      d23864 Error (fs.js) · in Timeout.load [as _onTimeout]
-node-string       65e3b1 str.js / setTimeout(() => { throw "no log"; }, …); / no log · function unknown
+node-string       b6fbec no log · no trace
 python-destructor 4ec13f ValueError: bad state: (dtor.py) · in load, called by <module>: `raise ValueError("bad state:\nterm 3 is below 4")`
 python-handler    31b3a1 KeyError (handler.py) · in fetch, called by read: `return {}["snapshot"]`
 python-signal     1d279e Fatal Python error: Segmentation fault (segv.py) · in read, called by apply
@@ -43,13 +44,24 @@ fn recorded(output: &str) -> Vec<String> {
     record(&lines).into_iter().map(str::to_owned).collect()
 }
 
+/// Returns the crash of a process that ended with this signal, or else with the exit code 1.
 fn crash(output: &str, signal: Option<i32>) -> Finding {
-    Finding::of_crash(&recorded(output), signal)
+    Finding::of_crash(&recorded(output), signal, signal.is_none().then_some(1))
+}
+
+/// Returns whether the entry that a night proposes for `listed` accepts `seen`, as `nights::known` decides it.
+fn accepts(listed: &Finding, seen: &Finding) -> bool {
+    let pattern = &listed.outputs[0].pattern;
+    let pattern = RegexBuilder::new(pattern).unicode(false).multi_line(true).build().unwrap();
+    assert!(!pattern.is_match(b""), "a plan would refuse the pattern of {}", listed.title);
+    if listed.id() == seen.id() {
+        return seen.outputs[0].fits_with_earlier_lines(&pattern);
+    }
+    seen.is_untraced_crash() && seen.outputs[0].fits(&pattern)
 }
 
 fn name(output: &str, signal: Option<i32>) -> String {
-    let title = crash(output, signal).title;
-    title.replace("a node crashed: ", "").replace(", so its last lines identify it", "")
+    crash(output, signal).title.replace("a node crashed: ", "")
 }
 
 #[test]
@@ -67,6 +79,7 @@ fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_id() {
 
         let elsewhere =
             output.replace("/src/store/", "/home/ci/work/").replace("/opt/go-1/", "/usr/local/go/");
+        assert!(accepts(&failure, &crash(&elsewhere, signal)), "{file}: {:?}", failure.outputs);
         let earlier = "12:00:01 ERROR cannot reach n2\n12:00:01 INFO applied\n".repeat(20);
         assert_eq!(crash(&(earlier + &elsewhere), signal).signature, failure.signature, "{file}");
     }
@@ -90,15 +103,13 @@ fn an_error_that_the_node_survived_names_no_crash() {
     for error in ["12:00:01 ERROR cannot reach n2", "Exception in thread \"a\" a.Timeout"] {
         // Just before a signal, the error is only context. After 30 ordinary lines, it is not named at all.
         assert!(name(error, Some(libc::SIGSEGV)).starts_with("SIGSEGV after "));
-        assert_eq!(
-            name(&format!("{error}\n{served}no space"), None),
-            "no space · cause and function unknown"
-        );
+        let output = format!("{error}\n{served}no space");
+        assert_eq!(name(&output, None), "no space · no trace");
+        assert_eq!(super::crash::last_error(&recorded(&output)).unwrap(), "no space");
     }
 
-    // A fatal record is the error before any signal. A plain error record is so only before an abort.
-    assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · function unknown");
-    assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · function unknown");
+    assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · no trace");
+    assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · no trace");
 }
 
 #[test]
@@ -163,82 +174,16 @@ const PAIRS: [(&str, [&str; 2]); 10] = [
         ["12", "31"],
     ),
     (
-        "a.Failure: no entry #\n\tat db.Log.%(Log.java:#)\n\tat db.Main.main(Main.java:3)\nShutting down",
+        "a.Failure: no entry #\n\tat db.Log.%(Log.java:7)\n\tat db.Main.main(Main.java:3)\nShutting down",
         ["cut", "vote"],
     ),
 ];
-
-#[test]
-fn crashes_that_no_parser_knows_differ_by_their_words_and_not_by_their_data() {
-    for (form, causes) in PAIRS {
-        for start in ["", "12:00:01 ", "12:00:01 INFO db: "] {
-            let ids = causes.map(|cause| {
-                BTreeSet::from_iter((0..USUAL_LINES.len()).map(|number| {
-                    let usual = USUAL_LINES
-                        .iter()
-                        .cycle()
-                        .take(20 + number)
-                        .map(|line| line.replace('%', start) + "\n");
-                    let output = usual.collect::<String>() + &form.replace('%', cause);
-                    let failure = crash(&output.replace('#', &number.to_string()), None);
-                    assert!(
-                        failure.title.ends_with("unknown, so its last lines identify it"),
-                        "{}",
-                        failure.title
-                    );
-                    failure.id()
-                }))
-            });
-            assert!(ids.iter().all(|ids| ids.len() == 1), "other data, after `{start}`: {form}");
-            assert_ne!(ids[0], ids[1], "after `{start}`: {form}");
-        }
-    }
-}
-
-#[test]
-fn a_proposed_pattern_fits_its_crash_with_other_data_and_no_other_crash() {
-    let fits = |pattern: &str, output: &str| {
-        crash(output, None).outputs[0].fits(&regex::bytes::Regex::new(pattern).unwrap())
-    };
-    // A pattern has no line numbers, so that it outlasts edits.
-    for (form, causes) in PAIRS.iter().filter(|(_, causes)| causes[0] != "12") {
-        let [own, other] = causes.map(|cause| form.replace('%', cause));
-        let pattern = &crash(&own.replace('#', "1"), None).outputs[0].pattern;
-        assert!(fits(pattern, &own.replace('#', "7")), "{pattern}");
-        assert!(!fits(pattern, &other.replace('#', "1")), "{pattern}");
-    }
-    for file in TRACES.lines().filter_map(|row| row.split(' ').next()).skip(1) {
-        let pattern = &crash(&trace(file), None).outputs[0].pattern;
-        assert!(!fits(pattern, "no space") && fits(pattern, &trace(file)), "{file}: {pattern}");
-    }
-}
 
 /// Returns a panic of Go with these functions, the innermost first.
 fn go_panic(message: &str, functions: &str) -> String {
     let frames =
         functions.split(' ').map(|function| format!("{function}(0x1)\n\t/src/db.go:7 +0x1d\n"));
     format!("panic: {message}\ngoroutine 1 [running]:\n{}", frames.collect::<String>())
-}
-
-#[test]
-fn what_a_parser_has_left_over_tells_crashes_apart() {
-    let rust = "thread 'main' panicked at src/main.rs:3:5:\nthe node has stopped\nCaused by:\n    %\n\
-        stack backtrace:\n   0: db::main";
-    let survived = "12:00:01 ERROR no peer\na.Timeout\n\tat db.Peer.send(Peer.java:1)\n%";
-    for (form, why) in [
-        (go_panic("EOF", "main.fatal main.must main.% main.main"), "two helpers fill both places"),
-        (
-            go_panic("EOF", "zapcore.OnWrite zapcore.(*Entry).Write zap.(*Logger).Panic db.%"),
-            "a logger does",
-        ),
-        (go_panic(&("while reading: ".repeat(13) + "%"), "db.run"), "the cause follows many words"),
-        (rust.to_owned(), "the cause is in a further line of the message"),
-        (survived.to_owned(), "the process has survived the parsed error"),
-    ] {
-        let [one, other] = ["cannot_load_snapshot", "cannot_replay_wal"]
-            .map(|cause| crash(&form.replace('%', cause), None));
-        assert!(!one.signature.may_equal(&other.signature) && one.id() != other.id(), "{why}");
-    }
 }
 
 #[test]
@@ -251,36 +196,6 @@ fn a_panic_is_placed_in_the_caller_of_its_logger() {
         name(&output, None),
         "panic: no member (db.go) · in db.isLearner, called by db.Status"
     );
-}
-
-#[test]
-fn a_long_trace_before_a_farewell_is_recorded_with_its_heading() {
-    let frames = "\tat db.Loop.run(Loop.java:1)\n".repeat(1_000);
-    let [one, other] =
-        ["a.Gap", "a.Overlap"].map(|error| crash(&format!("{error}\n{frames}bye"), None));
-    assert_ne!(one.id(), other.id());
-}
-
-#[test]
-fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
-    let died = |line: u32| {
-        crash(&format!("Illegal division by zero at db.pl line {line}."), None).signature
-    };
-    assert!(died(3).may_equal(&died(4)), "an edit may have moved the line");
-
-    let [one, other] = ["INFO cutting the log", "INFO loading a snapshot"]
-        .map(|line| crash(line, Some(libc::SIGSEGV)).signature);
-    assert!(one != other && one.may_equal(&other), "the line may be there by chance");
-    assert!(!crash("no vote", None).signature.may_equal(&crash("no term", None).signature));
-}
-
-#[test]
-fn the_exit_code_tells_exits_without_an_error_apart() {
-    let after_error = "cannot load a plugin\n12:00:01 INFO put 1\n12:00:02 leaving the cluster";
-    for output in ["bye", "applied entry 7", after_error] {
-        let [one, other] = [3, 4].map(|code| Finding::of_exit(&recorded(output), None, Some(code)));
-        assert_ne!(one.id(), other.id(), "{output}");
-    }
 }
 
 #[test]
@@ -299,12 +214,41 @@ fn traceback(frames: &[(&str, &str)], message: &str) -> String {
     format!("Traceback (most recent call last):\n{}{message}\n", frames.collect::<String>())
 }
 
-#[test]
-fn what_surrounds_a_shared_error_tells_crashes_apart() {
+/// Returns traces in which `%` stands for a word outside the error and the innermost functions, each with the reason.
+fn forms_with_leftovers() -> Vec<(String, &'static str)> {
+    let rust = "thread 'main' panicked at src/main.rs:3:5:\nthe node has stopped\nCaused by:\n    %\n\
+        stack backtrace:\n   0: db::main";
+    let survived =
+        "12:00:01 ERROR no peer\na.Timeout\n\tat db.Peer.send(Peer.java:1)\n12:00:02 FATAL %";
+    vec![
+        (go_panic("EOF", "main.fatal main.must main.% main.main"), "two helpers fill both places"),
+        (
+            go_panic("EOF", "zapcore.OnWrite zapcore.(*Entry).Write zap.(*Logger).Panic db.%"),
+            "a logger does",
+        ),
+        (go_panic(&("while reading: ".repeat(13) + "%"), "db.run"), "the cause follows many words"),
+        (rust.to_owned(), "the cause is in a further line of the message"),
+        (survived.to_owned(), "the process has survived the parsed error, and logged another"),
+    ]
+}
+
+/// Returns outputs in which `%` stands for the word that tells two crashes apart, each with what makes that hard.
+fn forms_with_a_word() -> Vec<(String, &'static str)> {
+    let survived = "12:00:01 ERROR no peer\na.Timeout\n\tat db.Peer.send(Peer.java:1)\n%";
     let worker = traceback(&[("work", "%()")], "TypeError: bad call");
     let supervisor = traceback(&[("main", "raise Died()")], "Died: worker 7 exited with code 1");
     let helper = [("step", "require(%)"), ("require", "raise Broken()")];
-    for (form, why) in [
+    let attempt = "replaying the log\ncannot %\n12:00:01 WARN the server failed\n";
+    let dump = "12:00:01 ERROR cannot %\n12:00:01 INFO metrics at the failure: {\n  \"keys\": 7\n}\n\
+        *****\nthe region server is down\n*****";
+    let poisoned =
+        "12:00:01 ERROR cannot %\nthread 'main' panicked at db.rs:1:1:\nstate: PoisonError { .. }";
+    let watchdog = "Thread 1 terminated abnormally: cannot % at db.pl line 3.\n".to_owned()
+        + &"12:00:01 db WARNING request 1 is pending\n".repeat(3)
+        + "12:00:02 db CRITICAL watchdog: no progress, exiting";
+    let frames = "\tat db.Loop.run(Loop.java:1)\n".repeat(1_000);
+    vec![
+        (survived.to_owned(), "the process has survived the parsed error"),
         (format!("{worker}{supervisor}"), "a supervisor raises an error of its own"),
         (
             format!(
@@ -355,58 +299,162 @@ fn what_surrounds_a_shared_error_tells_crashes_apart() {
                 .into(),
             "the reason has a word of progress",
         ),
-    ] {
-        let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
-        assert!(one.id() != other.id(), "{why}");
-    }
+        (attempt.repeat(3) + "12:00:02 FATAL too many restarts", "the server restarts itself"),
+        (dump.into(), "a dump follows the cause"),
+        (poisoned.into(), "a lock is poisoned"),
+        (watchdog, "a watchdog ends the process"),
+        (format!("a.%\n{frames}bye"), "a long trace precedes a farewell"),
+        ("12:00:01 INFO %\n-----\n12:00:02 INFO shutting down".into(), "a rule follows the last step"),
+    ]
 }
 
-#[test]
-fn a_cause_counts_behind_restarts_a_dump_a_poisoned_lock_or_a_watchdog() {
-    let attempt = "replaying the log\ncannot %\n12:00:01 WARN the server failed\n";
-    let dump = "12:00:01 ERROR cannot %\n12:00:01 INFO metrics at the failure: {\n  \"keys\": 7\n}\n\
-        *****\nthe region server is down\n*****";
-    let poisoned =
-        "12:00:01 ERROR cannot %\nthread 'main' panicked at db.rs:1:1:\nstate: PoisonError { .. }";
-    let watchdog = "Thread 1 terminated abnormally: cannot % at db.pl line 3.\n".to_owned()
-        + &"12:00:01 db WARNING request 1 is pending\n".repeat(3)
-        + "12:00:02 db CRITICAL watchdog: no progress, exiting";
-
-    let mut shared = Vec::new();
-    for form in
-        [&(attempt.repeat(3) + "12:00:02 FATAL too many restarts"), dump, poisoned, &watchdog]
-    {
-        let [one, other] = ["cut", "vote"].map(|cause| crash(&form.replace('%', cause), None));
-        shared.extend((one.id() == other.id()).then_some(one.title));
-    }
-    assert!(shared.is_empty(), "{shared:#?}");
-}
-
-#[test]
-fn other_lines_and_places_do_not_hide_the_place_of_the_last_words() {
+/// Returns outputs in which `%` stands for the source line that tells two crashes apart.
+fn forms_with_a_line() -> Vec<(String, &'static str)> {
     let hooked = r#"{"level":"error","msg":"panicked at src/log.rs:%:9:\nno term","file":"src/main.rs","line":40}"#;
     let after_trace = traceback(&[("tick", "send()")], "TypeError: bad call")
         + &"12:00:01 INFO put 1\n".repeat(4)
         + "12:00:02 FATAL log.py:% assertion failed";
+    vec![
+        (hooked.into(), "the record has a place of its own"),
+        (after_trace, "the process has survived an earlier trace"),
+        ("thread 'main' panicked at src/log.rs:%:9:\nno term".into(), "the panic has no backtrace"),
+        (
+            "thread 'main' panicked at src/log.rs:%:9:\nno term\nstack backtrace:\n   0: db::cut"
+                .into(),
+            "one function panics in two places",
+        ),
+    ]
+}
 
-    let mut shared = Vec::new();
-    for form in [hooked, &after_trace] {
-        let [one, other] = ["12", "31"].map(|line| crash(&form.replace('%', line), None));
-        shared.extend((one.id() == other.id()).then_some(one.title));
+/// Returns the crash that prints `output` after its usual lines, which begin with `start`. `number` varies the data.
+fn crash_after_work(output: &str, start: &str, number: usize) -> Finding {
+    let usual = USUAL_LINES.iter().cycle().take(20 + number);
+    let usual = String::from_iter(usual.map(|line| line.replace('%', start) + "\n"));
+    crash(&(usual + output).replace('#', &number.to_string()), None)
+}
+
+/// How a log record may begin.
+const RECORD_STARTS: [&str; 3] = ["", "12:00:01 ", "12:00:01 INFO db: "];
+
+/// Returns pairs of different crashes, each with a description.
+fn different_crashes() -> Vec<([Finding; 2], String)> {
+    let mut pairs = Vec::new();
+    for (form, causes) in PAIRS {
+        for start in RECORD_STARTS {
+            let pair = causes.map(|cause| crash_after_work(&form.replace('%', cause), start, 1));
+            pairs.push((pair, format!("after `{start}`: {form}")));
+        }
     }
-    assert!(shared.is_empty(), "{shared:#?}");
+
+    let words = [forms_with_leftovers(), forms_with_a_word()].concat();
+    for (forms, causes) in [(words, ["cut", "vote"]), (forms_with_a_line(), ["12", "31"])] {
+        for (form, why) in forms {
+            pairs.push((causes.map(|cause| crash(&form.replace('%', cause), None)), why.into()));
+        }
+    }
+
+    let after_error = "cannot load a plugin\n12:00:01 INFO put 1\n12:00:02 leaving the cluster";
+    for output in ["", "bye", "applied entry 7", after_error] {
+        let pair = [3, 31].map(|code| Finding::of_crash(&recorded(output), None, Some(code)));
+        pairs.push((pair, format!("only the exit code differs: {output}")));
+    }
+    let steps = ["INFO cutting the log", "INFO loading a snapshot"];
+    pairs.push((
+        steps.map(|line| crash(line, Some(libc::SIGSEGV))),
+        "the line before a signal differs".into(),
+    ));
+    let signals = [libc::SIGSEGV, libc::SIGBUS];
+    pairs.push((
+        signals.map(|signal| crash(steps[0], Some(signal))),
+        "only the signal differs".into(),
+    ));
+
+    let files = Vec::from_iter(TRACES.lines().filter_map(|row| row.split(' ').next()).skip(1));
+    let real = |file: &str| crash(&trace(file), file.ends_with("-signal").then_some(libc::SIGSEGV));
+    let crashes = Vec::from_iter(files.iter().map(|file| real(file)));
+    for one in 0..files.len() {
+        for other in 0..one {
+            let pair = [crashes[one].clone(), crashes[other].clone()];
+            pairs.push((pair, format!("{} and {}", files[one], files[other])));
+        }
+    }
+    pairs
 }
 
 #[test]
-fn a_single_rule_does_not_hide_the_last_line() {
-    let [one, other] = ["compacting a segment", "installing a snapshot"].map(|step| {
-        crash(&format!("12:00:01 INFO {step}\n-----\n12:00:02 INFO shutting down"), None)
-    });
-    assert_ne!(one.id(), other.id());
+fn a_proposed_entry_accepts_its_crash_and_no_other() {
+    let pairs = different_crashes();
+    let mut wrong = Vec::new();
+    for ([one, other], why) in &pairs {
+        for (listed, unlisted) in [(one, other), (other, one)] {
+            let pattern = &listed.outputs[0].pattern;
+            if !accepts(listed, listed) {
+                wrong.push(format!("{why}: {pattern} refuses its own crash"));
+            }
+            if accepts(listed, unlisted) {
+                wrong.push(format!("{why}: {pattern} accepts the other crash"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "of {} pairs: {wrong:#?}", pairs.len());
 }
 
 #[test]
-fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
+fn other_data_changes_neither_the_label_of_a_crash_nor_what_accepts_it() {
+    let mut wrong = Vec::new();
+    for (form, causes) in PAIRS {
+        for (start, cause) in
+            RECORD_STARTS.iter().flat_map(|start| causes.map(|cause| (start, cause)))
+        {
+            let output = form.replace('%', cause);
+            let [first, later @ ..] =
+                [0, 1, 2, 3].map(|number| crash_after_work(&output, start, number));
+            assert!(
+                first.is_untraced_crash() && first.title.ends_with(" · no trace"),
+                "{}",
+                first.title
+            );
+            if !later.iter().all(|seen| seen.id() == first.id() && accepts(&first, seen)) {
+                wrong.push(format!("after `{start}`: {output}: {}", first.outputs[0].pattern));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn a_moved_line_or_another_line_before_a_signal_may_be_the_same_crash() {
+    let died = |line: u32| {
+        crash(&format!("Illegal division by zero at db.pl line {line}."), None).signature
+    };
+    assert!(died(3).may_equal(&died(4)), "an edit may have moved the line");
+
+    let [one, other] = ["INFO cutting the log", "INFO loading a snapshot"]
+        .map(|line| crash(line, Some(libc::SIGSEGV)).signature);
+    assert!(one != other && one.may_equal(&other), "the line may be there by chance");
+    assert!(!crash("no vote", None).signature.may_equal(&crash("no term", None).signature));
+}
+
+#[test]
+fn a_reason_before_a_vague_panic_may_be_there_by_chance() {
+    let panic = go_panic("fatal error", "db.run");
+    let [bare, explained] =
+        ["", "ERROR no entry\n"].map(|log| crash(&format!("{log}{panic}"), None));
+    assert!(explained.signature.may_equal(&bare.signature), "the line may be there by chance");
+}
+
+#[test]
+fn what_a_parser_has_left_over_is_a_part_of_the_id_of_a_trace() {
+    // An entry without a `log` accepts every crash with its id.
+    for (form, why) in forms_with_leftovers() {
+        let [one, other] = ["cannot_load_snapshot", "cannot_replay_wal"]
+            .map(|cause| crash(&form.replace('%', cause), None));
+        assert!(!one.signature.may_equal(&other.signature) && one.id() != other.id(), "{why}");
+    }
+}
+
+#[test]
+fn an_error_that_the_process_has_left_behind_does_not_make_a_known_crash_new() {
     let died = "Illegal division by zero at db.pl line 3.";
     for (earlier, output, why) in [
         ("12:00:01 ERROR bad request\n", go_panic("no entry", "db.run"), "the panic has a reason"),
@@ -433,24 +481,11 @@ fn an_error_that_the_process_has_left_behind_does_not_change_an_id() {
             "its usual work followed",
         ),
     ] {
-        let id = crash(&output, None).id();
-        assert_eq!(crash(&format!("{earlier}{output}"), None).id(), id, "{why}");
+        let listed = crash(&output, None);
+        let seen = crash(&format!("{earlier}{output}"), None);
+        assert!(accepts(&listed, &seen), "{why}");
+        assert!(listed.is_untraced_crash() || listed.id() == seen.id(), "{why}");
     }
-}
-
-#[test]
-fn a_reason_before_a_vague_panic_may_be_there_by_chance() {
-    let panic = go_panic("fatal error", "db.run");
-    let [bare, explained] =
-        ["", "ERROR no entry\n"].map(|log| crash(&format!("{log}{panic}"), None));
-    assert!(explained.signature.may_equal(&bare.signature), "the line may be there by chance");
-}
-
-#[test]
-fn a_title_quotes_the_reason_before_a_vague_panic() {
-    let output = format!("ERROR no entry 7\n{}", go_panic("fatal error", "db.run"));
-    let title = crash(&output, None).title;
-    assert!(title.ends_with(" · after ERROR no entry …"), "{title}");
 }
 
 #[test]
@@ -463,7 +498,7 @@ fn a_function_that_checks_something_particular_is_no_helper() {
 }
 
 #[test]
-fn a_crash_on_a_crash_state_is_no_recurrence_of_the_run() {
+fn a_crash_on_a_crash_state_keeps_its_own_window() {
     let checks =
         [(CheckName::Crashes, "kill"), (CheckName::States, "pause")].map(|(name, class)| {
             let mut check = Check::of(name, Verdict::Invalid, "n1 ended");
@@ -471,5 +506,10 @@ fn a_crash_on_a_crash_state_is_no_recurrence_of_the_run() {
             check.set_findings([Finding { faults_in_window, ..crash("no entry", None) }]);
             check
         });
-    assert_eq!(super::failures_of(&checks)[0].recurrences, []);
+    let document = VerdictDocument::of("run", checks.to_vec());
+    let [live, on_state] = checks.each_ref().map(|check| &check.findings[0].faults_in_window);
+    assert_eq!(document.failures.len(), 1);
+    assert_eq!(&document.failures[0].faults_in_window, live);
+    let windows = document.findings().into_iter().map(|finding| &finding.faults_in_window);
+    assert_eq!(Vec::from_iter(windows), [live, on_state]);
 }

@@ -1,7 +1,7 @@
 //! Tests the signatures of crashes, and the order of the list.
 
 use super::*;
-use crate::verdicts::{RaftRule, Reason};
+use crate::verdicts::{CheckName, Doubt, RaftRule, Reason};
 use workloads::Rule;
 
 fn crash(log: &str) -> Finding {
@@ -96,11 +96,8 @@ fn ids_never_change() {
 fn rewording_a_message_changes_no_id() {
     use CheckName::{Linearizable, Protocol, Recovery, Replicas, Restores, Revisions, Shards};
     for name in [Linearizable, Protocol, Recovery, Replicas, Restores, Revisions, Shards] {
-        let [before, after] = ["two nodes disagree", "other words"].map(|message| {
-            let undecided = Check::of(name, Verdict::Unknown, message);
-            let invalid = failures_of(&[Check::of(name, Verdict::Invalid, message)]);
-            [invalid[0].id(), Finding::of_undecided(&undecided).id()]
-        });
+        let [before, after] = ["two nodes disagree", "other words"]
+            .map(|message| failures_of(&[Check::of(name, Verdict::Invalid, message)])[0].id());
         assert_eq!(before, after);
     }
 }
@@ -114,12 +111,16 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
     let mut states = failed(CheckName::States);
     states.set_findings([at(1, "torn")]);
     let mut answers = failed(CheckName::Linearizable);
-    answers.add_reason(Reason::Broken(Rule::Diverged));
-    answers.add_reason(Reason::Broken(Rule::LostWrite));
+    answers.set_findings(
+        [Rule::Diverged, Rule::LostWrite].map(Reason::Broken).map(Finding::of_reason),
+    );
+    let mut stall = failed(CheckName::Recovery);
+    stall.set_findings([Finding::of_reason(Reason::NotServed)]);
     // A limit of the harness has excused this check.
-    let mut excused = Check::of(CheckName::Programs, Verdict::Unknown, "");
+    let mut excused = failed(CheckName::Programs);
     excused.set_findings([at(1, "no space")]);
-    let checks = vec![failed(CheckName::Recovery), excused, crashes, states, answers];
+    excused.withdraw(Doubt::suspicious("the disk was full", ""));
+    let checks = vec![stall, excused, crashes, states, answers];
     let document = VerdictDocument::of("run", checks);
 
     let listed = &document.failures;
@@ -131,26 +132,16 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
         "linearizable lost-write  None",
         "linearizable diverged  None",
         // Both gaps are one failure, at the earlier time. The live crash stands for that of the crash state.
-        "crashes crash gap Some(2)",
-        "crashes crash torn Some(3)",
+        "crashes crash (?s)gap Some(2)",
+        "crashes crash (?s)torn Some(3)",
         "recovery not-served  None",
     ];
     assert_eq!(Vec::from_iter(listed.iter().map(text)), expected);
 
     let json = serde_json::json!(document);
     assert_eq!(json["failures"][2]["id"], listed[2].id());
-    assert_eq!(VerdictDocument::deserialize(json).unwrap(), document);
-}
-
-#[test]
-fn a_stall_after_an_excused_crash_is_listed_beside_other_failures() {
-    // A crash that counts explains the stall. An excused one does not.
-    for (of_crashes, expected) in [(Verdict::Invalid, "crashes"), (Verdict::Unknown, "recovery")] {
-        let mut stall = Check::of(CheckName::Recovery, Verdict::Invalid, "");
-        stall.set_findings([]);
-        let answers = Check::of(CheckName::Linearizable, Verdict::Invalid, "");
-        let listed = failures_of(&[answers, Check::of(CheckName::Crashes, of_crashes, ""), stall]);
-        let checks = Vec::from_iter(listed.iter().map(|failure| failure.check.as_str()));
-        assert_eq!(checks, ["linearizable", expected]);
-    }
+    assert_eq!(json["failures"][2]["recurrences"][0]["time"], 5);
+    let loaded = VerdictDocument::deserialize(&json).unwrap();
+    assert_eq!(loaded.failures, document.failures);
+    assert_eq!(serde_json::json!(loaded), json);
 }

@@ -119,8 +119,10 @@ fn length(injection: &Injection) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::Verdict;
     use crate::verdicts::evidence::injection::injections;
     use history::{Header, History, Order};
+    use records::Observation;
     use records::plan::Pacing;
     use serde_json::json;
 
@@ -155,7 +157,9 @@ mod tests {
             observations,
             ..Facts::of(&history)
         };
-        super::super::parts::combine([summary("faults"), part(&facts, &plan, receipts)])
+        let mut check = Check::new("coverage", Verdict::Valid, "faults");
+        judge(&mut check, &facts, &plan, receipts);
+        check
     }
 
     #[test]
@@ -208,8 +212,8 @@ mod tests {
 
         assert_eq!(
             judged(false, &leaders[..1]),
-            (Verdict::Valid, 1),
-            "one leader throughout deserves a warning"
+            (Verdict::Valid, 0),
+            "no failover is stated or seen"
         );
         assert_eq!(
             judged(true, &leaders[..1]),
@@ -234,47 +238,5 @@ mod tests {
         );
         document.checks.push(judged(None, &[]));
         assert_eq!(document.leader_changes(), None, "the check saw no leader");
-    }
-
-    #[test]
-    fn only_a_class_that_was_not_named_and_had_no_fair_turn_is_left_out() {
-        let receipts = [
-            receipt(1, "partition", 2, None),
-            receipt(2, "slow", 0, None),
-            receipt(3, "slow", 0, None),
-        ];
-
-        let omitted = |may_omit, receipts: &[Receipt]| {
-            let plan = plan(Pacing { may_omit, ..Pacing::default() });
-            required_classes(&plan, &injections(receipts, &[]), &[])[1].join(" ")
-        };
-        assert_eq!(
-            omitted(true, &receipts),
-            "kill",
-            "kill had no turn, and slow had two attempts in vain"
-        );
-        assert_eq!(
-            omitted(true, &receipts[..2]),
-            "kill slow",
-            "one attempt in vain is not a fair turn"
-        );
-        assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
-        assert_eq!(omitted(false, &receipts), "", "the user named the classes");
-
-        let exploring = plan(Pacing { may_omit: true, explores: true, ..Pacing::default() });
-        let overlapping = injections(&receipts, &[]);
-        assert_eq!(
-            required_classes(&exploring, &overlapping, &[])[1],
-            ["kill", "slow"],
-            "an attempt that overlaps another fault is not fair"
-        );
-    }
-
-    #[test]
-    fn a_class_without_an_effect_is_no_lack_of_time() {
-        let receipts = [receipt(1, "partition", 2, None), receipt(2, "slow", 0, None)];
-        let check = judged_with(Pacing { may_omit: true, ..Pacing::default() }, &[], &receipts);
-        assert!(check.warnings[0].starts_with("no slow had an effect"), "{check:?}");
-        assert!(check.warnings[1].contains("no time to test kill;"), "{check:?}");
     }
 }

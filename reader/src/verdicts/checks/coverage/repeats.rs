@@ -34,10 +34,13 @@ mod tests {
     fn a_claim_without_a_repeat_is_untested() {
         // One answered repeat is enough to test the claim.
         for (answered, verdict) in [(0, Verdict::Unknown), (1, Verdict::Valid)] {
-            let what =
-                Observed::Repeats { counts: RepeatCounts { answered, ..Default::default() } };
+            let counts = RepeatCounts { answered, ..Default::default() };
+            let what = Observed::Repeats { counts, late: Vec::new() };
             let observations = [Observation { time: history::Nanos(1), what }];
-            assert_eq!(part(&observations).unwrap().verdict, verdict);
+            let mut check = Check::default();
+            judge(&mut check, &observations);
+            assert_eq!(check.verdict(), verdict);
+            assert_eq!(check.tested.contains(&Subject::claim("detects_repeats")), answered > 0);
         }
     }
 }

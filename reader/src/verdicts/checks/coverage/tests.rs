@@ -1,12 +1,11 @@
 //! Tests the condition of every class and claim, with a history that meets it and one that just does not.
 
 use super::conditions::Condition;
-use super::failover::required_classes;
-use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
+use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, requested_classes};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::evidence::injection::injections;
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Turn, Verdict, VerdictDocument};
 use faults::Receipt;
 use history::{Event, Header, History, Nanos, Order};
 use records::event::Phase;
@@ -53,10 +52,10 @@ fn phases() -> [Observation; 4] {
 fn judge_plan(plan: &PlanRecord, history: &History, receipts: &[Receipt]) -> Check {
     let observations = &phases();
     let injections = &injections(receipts, &[]);
-    let [requested, _] = &required_classes(plan, injections, observations);
+    let requested = &requested_classes(Some(plan), injections, observations);
     let facts = Facts { nodes: 3, requested, injections, observations, ..Facts::of(history) };
     let conditions = Conditions::new(&facts, receipts, Some(plan), facts.properties(), false);
-    let mut check = coverage_of(&conditions).0;
+    let mut check = coverage_of(&conditions, Vec::new(), false);
     outages::note_durability(&mut check, &conditions, &faults::Budget::majority(3));
     check
 }
@@ -130,7 +129,7 @@ fn an_outage_needs_a_write_of_the_work_that_is_read_after_it() {
         ("rw-register", r#"15 txn [["w",1,1]]; 90 txn [["w",1,2],["r",1,2]]"#, false),
     ] {
         let check = judge(workload, operations, &[fault("power-loss", 3, 20)]);
-        let seen = [check.verdict() == Verdict::Valid, check.facts["durability"] == "power-loss"];
+        let seen = [check.verdict() == Verdict::Valid, json!(check)["durability"] == "power-loss"];
         assert_eq!(seen, [is_tested; 2], "{workload}: {operations}: {}", check.message);
     }
 }
@@ -172,7 +171,7 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
         (vec![fault("kill", 3, 1), fault("kill", 1, 20)], "untested", Verdict::Unknown),
     ] {
         let check = judge("kv", "15 write 1; 25 read 1; 90 read 1", &receipts);
-        assert_eq!((&check.facts["durability"], check.verdict()), (&json!(tested), verdict));
+        assert_eq!((&json!(check)["durability"], check.verdict()), (&json!(tested), verdict));
     }
     // Clients need not be served while a majority is dead.
     for (receipt, verdict) in [(rolling, Verdict::Unknown), (fault("kill", 2, 20), Verdict::Valid)]
@@ -182,7 +181,7 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
 
     let bank = judge("bank", "15 transfer {}; 90 read []", &[fault("power-loss", 3, 20)]);
     assert_eq!(
-        (&bank.facts["durability"], bank.verdict()),
+        (&json!(bank)["durability"], bank.verdict()),
         (&json!("untested"), Verdict::Valid),
         "`bank` cannot show a lost write"
     );
@@ -201,7 +200,7 @@ fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
         let evidence = json!({ "lost": Vec::from_iter(disks) });
         let loss = Receipt { evidence, ..fault("power-loss", 3, 20) };
         let check = judge("kv", "15 write 1; 90 read 1", &[loss]);
-        assert_eq!((&check.facts["durability"], check.verdict()), (&json!(tested), verdict));
+        assert_eq!((&json!(check)["durability"], check.verdict()), (&json!(tested), verdict));
     }
 }
 
@@ -228,7 +227,7 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
 
     let check = judge_plan(&plan, &history, &receipts[..2]);
     assert!(check.verdict() == Verdict::Unknown && check.message.contains(failure), "{check:?}");
-    assert!(!check.hints.concat().contains("--time"), "{check:?}");
+    assert!(!check.remedies().concat().contains("--time"), "{check:?}");
 
     let check = judge_plan(&plan, &history, &receipts);
     // The second `compact` worked, so the failure is only a warning.
@@ -275,33 +274,6 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
 }
 
 #[test]
-fn a_state_is_named_in_one_line_until_it_is_reached() {
-    let plan = PlanRecord { system: "my.toml".to_owned(), snapshot_every: Some(99), ..plan(&[]) };
-    let mut coverage = super::Coverage::default();
-    let mut log = faults::MomentLog::default();
-    let codes = |coverage: &super::Coverage, log: &faults::MomentLog| {
-        let (codes, lines): (Vec<_>, Vec<_>) =
-            unreached::find(&plan, coverage, log).into_iter().unzip();
-        assert!(lines.iter().all(|line| line.len() <= 66), "{lines:?}");
-        codes.join(" ")
-    };
-
-    log.catalog = serde_json::from_value(json!({ "before sync wal": { "seen": 1 } })).unwrap();
-    assert_eq!(codes(&coverage, &log), "rotation membership moments");
-
-    for class in ["partition", "wipe"] {
-        coverage.faults.entry(class.to_owned()).or_default().effective = 1;
-    }
-    let struck = json!({ "before remove wal": { "seen": 1, "states": 1 } });
-    log.catalog = serde_json::from_value(struck).unwrap();
-    // Only a count of zero proves that no snapshot was installed.
-    for (installed, expected) in [(None, ""), (Some(0), "catch-up"), (Some(14), "")] {
-        coverage.snapshots_installed = installed;
-        assert_eq!(codes(&coverage, &log), expected);
-    }
-}
-
-#[test]
 fn a_small_form_counts_in_its_class_as_in_the_report() {
     let orderly = Receipt { how: json!({ "orderly": true }), ..fault("kill", 1, 40) };
     let vain = Receipt { effective: false, ..fault("kill", 1, 60) };
@@ -314,57 +286,86 @@ fn a_small_form_counts_in_its_class_as_in_the_report() {
 #[test]
 fn a_pass_says_how_close_it_came_to_its_seeded_bug() {
     let plan = PlanRecord { bug: Some("fig8".to_owned()), ..plan(&[]) };
+    let history = history("kv", "15 write 1");
+    let evidence = Evidence { plan: Some(&plan), ..Evidence::of(Facts::of(&history)) };
     for (reached, triggered, why) in [(0, 0, "not seen"), (5, 0, "never changed"), (5, 1, "harm")] {
-        let mut pass = crate::verdicts::VerdictDocument::of("run", vec![super::parts::summary("")]);
+        let mut pass = VerdictDocument::of("run", vec![Check::passed(CheckName::Coverage, "")]);
         pass.coverage.marks.insert("fig8".to_owned(), super::Mark { reached, triggered });
-        unreached::note(&mut pass, &plan, None);
+        crate::verdicts::annotations::add(&mut pass, &evidence);
         assert!(pass.checks[0].warnings[0].contains(why), "{pass:?}");
     }
 }
 
+/// Returns plans with these faults: as the user names them, and as paced and as fast rounds of `--faults all` choose them.
+fn named_and_chosen(faults: &[&str]) -> [PlanRecord; 3] {
+    let faults = Vec::from_iter(faults.iter().map(ToString::to_string));
+    let named = PlanRecord { faults, ..plan(&[]) };
+    let rounds = vec![faults::Round { name: "flap".to_owned(), schedule: Default::default() }];
+    let fast = PlanRecord { rounds, ..named.clone() };
+    let mut paced = fast.clone();
+    paced.pacing.may_omit = true;
+    [named, paced, fast]
+}
+
+/// Returns the whole check `coverage` of a run whose workload's check is `search`.
+fn assemble(plan: &PlanRecord, operations: &str, receipts: &[Receipt], search: &Check) -> Check {
+    let history = history("kv", operations);
+    let injections = &injections(receipts, &[]);
+    let observations = &phases();
+    let requested = &requested_classes(Some(plan), injections, observations);
+    let facts = Facts { nodes: 3, requested, injections, observations, ..Facts::of(&history) };
+    let evidence =
+        Evidence { plan: Some(plan), receipts, search: Some(search), ..Evidence::of(facts) };
+    super::check(&evidence).unwrap()
+}
+
 #[test]
-fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
-    let vain = |start| Receipt { effective: false, ..fault("slow", 1, start) };
-    let receipts = [fault("pause", 1, 20), vain(40), vain(60)];
-    let history = history("kv", "15 write 1; 25 read 1; 90 read 1");
-    let mut plan = plan(&receipts);
-    plan.rounds = vec![faults::Round { name: "slow".to_owned(), schedule: Default::default() }];
-    plan.pacing.may_omit = true;
-    // The attempts at 40 and 60 count against the class only within the planned time.
-    for (nanos, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
-        plan.time = std::time::Duration::from_nanos(nanos);
-        plan.pacing.min_time = Some(plan.time);
-        assert_eq!(judge_plan(&plan, &history, &receipts).verdict(), verdict);
+fn a_class_that_was_named_or_chosen_and_not_tested_is_a_doubt_even_beside_a_finding() {
+    let vain = |start| Receipt { effective: false, ..fault("flap", 1, start) };
+    let flap = Subject::Fault("flap".to_owned());
+    for (flaps, text, is_lack_of_time) in [
+        (vec![], "no flap was injected", true),
+        (vec![vain(40)], "no flap had an effect", false),
+        (vec![vain(40), vain(60)], "no flap had an effect", false),
+        (vec![fault("flap", 1, 40)], "no operation was tried during the last flap", false),
+    ] {
+        let receipts = [vec![fault("pause", 1, 20)], flaps].concat();
+        for plan in named_and_chosen(&["pause", "flap"]) {
+            for (found, verdict) in
+                [(Verdict::Valid, Verdict::Unknown), (Verdict::Invalid, Verdict::Invalid)]
+            {
+                let search = Check::of(CheckName::Linearizable, found, "");
+                let check = assemble(&plan, "15 write 1; 25 read 1; 90 read 1", &receipts, &search);
+                let document = VerdictDocument::of("run", vec![search, check]);
+                assert_eq!(document.verdict, verdict, "{text}");
+
+                let doubts = Vec::from_iter(document.doubts());
+                let [doubt] = doubts[..] else { panic!("{text}: {doubts:?}") };
+                assert_eq!((doubt.id.as_str(), doubt.subject()), ("untested-flap", Some(&flap)));
+                assert!(doubt.text.starts_with(text), "{doubt:?}");
+                assert_eq!(doubt.remedy.lines().count(), 1, "{doubt:?}");
+                assert_eq!(doubt.remedy == Doubt::MORE_TIME, is_lack_of_time, "{doubt:?}");
+                assert_eq!(doubt.turn, Some(Turn::Round(Some("flap".to_owned()))));
+
+                let tested = document.tested();
+                assert!(tested.contains(&Subject::Fault("pause".to_owned())), "{text}: {tested:?}");
+                assert!(!tested.contains(&flap), "{text}");
+                assert_eq!(json!(document)["doubts"][0]["id"], "untested-flap");
+            }
+        }
     }
 }
 
 #[test]
-fn an_untested_class_is_missing_only_if_it_was_named_and_nothing_else_is_lacking() {
-    let receipts = &[fault("pause", 1, 20), fault("flap", 1, 40)];
-    let mut plan = plan(receipts);
-    let missing = |history: &History| {
-        let injections = &injections(receipts, &[]);
-        let observations = &phases();
-        let facts = Facts {
-            nodes: 3,
-            requested: &plan.faults,
-            injections,
-            observations,
-            ..Facts::of(history)
-        };
-        let check = super::check(&Evidence { plan: Some(&plan), receipts, ..Evidence::of(facts) });
-        Some(check?.get(super::classes::CLASS_TESTS)?.missing)
-    };
-
-    let complete = history("kv", "15 write 1; 25 read 1; 90 read 1");
-    assert_eq!(missing(&complete).unwrap(), ["flap"]);
-    assert_eq!(missing(&history("kv", "15 write 1; 25 read 1; 70 read 1")), None, "no final read");
-
-    // The fast rounds of `--faults all` have no pacing.
-    plan.rounds = vec![faults::Round { name: "flap".to_owned(), schedule: Default::default() }];
-    let check = judge_plan(&plan, &complete, receipts);
-    assert!(
-        check.verdict() == Verdict::Valid && check.warnings.concat().contains("flap"),
-        "{check:?}"
-    );
+fn a_run_without_an_answered_final_read_is_suspicious() {
+    let receipts = [fault("pause", 1, 20)];
+    let search = Check::passed(CheckName::Linearizable, "");
+    for (time, verdict) in [(90, Verdict::Valid), (70, Verdict::Unknown)] {
+        let operations = format!("15 write 1; 25 read 1; {time} read 1");
+        let check = assemble(&plan(&receipts), &operations, &receipts, &search);
+        let document = VerdictDocument::of("run", vec![check]);
+        assert_eq!(document.verdict, verdict);
+        // The missing answers are suspicious, so no other run makes up for them.
+        assert!(document.doubts().all(|doubt| doubt.subject().is_none()), "{document:?}");
+    }
 }

@@ -179,7 +179,9 @@ mod tests {
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
         let observations = &[Observation { time, what: Observed::Phase { phase: Phase::Heal } }];
         let facts = Facts { nodes: 3, observations, ..Facts::of(&history) };
-        super::super::parts::combine([summary("faults"), part(&facts, &plan, &receipts)])
+        let mut check = Check::new("coverage", Verdict::Valid, "faults");
+        judge(&mut check, &facts, &plan, &receipts);
+        check
     }
 
     #[test]
@@ -198,11 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_does_not_change_the_symptom_of_a_crash() {
-        let crash = Check::new("crashes", Verdict::Invalid, "n1 ended")
-            .with_symptoms(["n1 ended".to_owned()]);
-        let check = after_step(crash, "upgrade from 1 to 2".to_owned());
+    fn an_upgrade_does_not_change_the_finding_of_a_crash() {
+        let crash = Check::new("crashes", Verdict::Invalid, "n1 ended");
+        let check = after_step(crash.clone(), "upgrade from 1 to 2".to_owned());
         assert_eq!(check.message, "after its upgrade from 1 to 2, n1 ended");
-        assert_eq!(check.symptom(), "n1 ended");
+        assert_eq!(check.findings, crash.findings);
     }
 }
