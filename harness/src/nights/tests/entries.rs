@@ -1,11 +1,15 @@
 //! Tests which failures an entry of `[[known]]` accepts by its conditions.
 
 use super::*;
-use reader::verdicts::failures::Reach;
+use crate::nights::proposed_entries;
 use records::RunFolder;
 
+/// Two crashes with traces.
 const GAP: &str = "a.Gap: no entry 7 after \"alpha\"\n\tat db.Log.cut(Log.java:4)\nShutting down";
 const NO_VOTE: &str = "a.NoVote: term 3\n\tat db.Raft.vote(Raft.java:9)\nShutting down";
+/// Two crashes without traces.
+const HOLE: &str = "cannot cut the log: entry 7 is missing\nShutting down";
+const NO_LEASE: &str = "the lease of term 3 is gone\nShutting down";
 
 fn run_with(check: &str, failures: impl IntoIterator<Item = Finding>) -> RunRecord {
     let mut check = Check::new(check, Verdict::Invalid, "");
@@ -13,39 +17,33 @@ fn run_with(check: &str, failures: impl IntoIterator<Item = Finding>) -> RunReco
     recorded(vec![check])
 }
 
-fn crash(output: &str) -> Finding {
-    Finding::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
-}
-
 fn crashed(output: &str) -> RunRecord {
     run_with("crashes", [crash(output)])
 }
 
-/// Returns a run with a lost write, whose window has a fault of this class. A kill came earlier.
+/// Returns a wrong answer whose window has faults of these classes. A kill came earlier.
+fn answer(kind: FailureKind, window: &[&str]) -> Finding {
+    let window = window.iter().map(|class| (*class).to_owned());
+    Finding {
+        faults_before: window.clone().chain(["kill".to_owned()]).collect(),
+        faults_in_window: Some(window.collect()),
+        ..Finding::of_answer_kind(kind)
+    }
+}
+
+/// Returns a run with a lost write, whose window has a fault of this class.
 fn lost(class: &str) -> RunRecord {
-    let failure = Finding {
-        faults_before: ["kill".to_owned(), class.to_owned()].into(),
-        faults_in_window: Some([class.to_owned()].into()),
-        ..Finding::of_answer_kind(FailureKind::LOST_WRITE)
-    };
-    run_with("linearizable", [failure])
+    run_with("linearizable", [answer(FailureKind::LOST_WRITE, &[class])])
+}
+
+/// Returns all entries that a night without entries proposes for these runs.
+fn proposed(runs: &[RunRecord]) -> String {
+    let entries = proposed_entries(&with_entries("", runs.to_vec()));
+    entries.into_iter().map(|(_kind, entries)| entries).collect()
 }
 
 fn id(run: &RunRecord) -> String {
     run.failures[0].failure.id()
-}
-
-fn entry(id: &str, conditions: &str) -> String {
-    format!("[[known]]\nid = '{id}'\nreason = 'bug 7'\n{conditions}\n")
-}
-
-/// Returns a night with these entries, as it is read from its journal.
-fn with_entries(entries: &str, runs: Vec<RunRecord>) -> NightJournal {
-    let plan = parse("plan", &format!("[[runs]]\n{entries}")).unwrap();
-    let mut night = night(1, serde_json::from_value(json!(runs)).unwrap());
-    night.header.plan = serde_json::from_value(json!(plan)).unwrap();
-    night.header.files = "one build".to_owned();
-    night
 }
 
 /// Returns the verdict, and the status and the number of runs of each failure that occurred.
@@ -99,28 +97,41 @@ fn a_fault_is_judged_for_each_run() {
 
 #[test]
 fn a_fault_is_judged_for_each_occurrence_in_a_run() {
-    let mut run = json!(lost("power-loss"));
-    run["failures"][0]["recurrences"] = json!([{"faults_in_window": ["partition"]}]);
-    let run: RunRecord = serde_json::from_value(run).unwrap();
+    let loss = |class, millisecond: u64| Finding {
+        time: serde_json::from_value(json!(millisecond * 1_000_000)).unwrap(),
+        ..answer(FailureKind::LOST_WRITE, &[class])
+    };
+    // However soon the second loss follows, the fault of the first does not explain it.
+    let run = run_with("linearizable", [loss("power-loss", 1000), loss("partition", 1001)]);
     let [power, partition] =
         ["power-loss", "partition"].map(|class| entry(&id(&run), &format!("fault = '{class}'")));
     let night = |entries: &str| with_entries(entries, vec![run.clone()]);
 
-    assert_eq!(judged(&night(&power), &[]), "invalid: NEW 1", "the second loss is not listed");
-    assert!(markdown(&night(&power), &[]).contains("occurred again"));
-    assert_eq!(judged(&night(&(power + &partition)), &[]), "valid: KNOWN 1", "both are listed");
-    assert!(!markdown(&night(""), &[]).contains("# fault"), "no class fits both losses");
+    assert_eq!(
+        judged(&night(&power), &[]),
+        "invalid: NEW 1 KNOWN 1",
+        "the second loss is not listed"
+    );
+    assert!(markdown(&night(&power), &[]).contains("window lacks"));
+    assert_eq!(
+        judged(&night(&(power + &partition)), &[]),
+        "valid: KNOWN 1 KNOWN 1",
+        "both are listed"
+    );
 }
 
 #[test]
-fn a_pattern_accepts_exactly_the_crashes_that_fit() {
+fn a_crash_with_a_trace_needs_its_id_and_must_fit_the_pattern() {
     let other_key = GAP.replace("alpha", "omega");
     let after_load = format!("12:00:01 INFO loading\n{GAP}");
     let survived = format!("12:00:01 INFO db.Log.cut is slow\n{NO_VOTE}");
     assert_ne!(id(&crashed(GAP)), id(&crashed(&other_key)));
+    assert!(!crash(GAP).is_untraced_crash());
+    let only_id = with_entries(&entry(&id(&crashed(GAP)), ""), vec![crashed(GAP)]);
+    assert_eq!(judged(&only_id, &[]), "valid: KNOWN 1");
 
     for (pattern, outputs, expected, why) in [
-        (r"db\.Log\.cut", vec![GAP, &other_key], "valid: KNOWN 2", "the ids vary"),
+        (r"db\.Log\.cut", vec![GAP, &other_key], "invalid: NEW 1 KNOWN 1", "another id fits too"),
         (r"db\.Log\.cut", vec![GAP, NO_VOTE], "invalid: NEW 1 KNOWN 1", "another crash"),
         (
             r"db\.Log\.cut",
@@ -143,13 +154,37 @@ fn a_pattern_accepts_exactly_the_crashes_that_fit() {
 }
 
 #[test]
+fn a_crash_without_a_trace_is_accepted_only_by_a_pattern() {
+    let other_words = HOLE.replace("missing", "damaged");
+    let survived = format!("12:00:01 INFO cannot cut the log yet\n{NO_LEASE}");
+    let label = id(&crashed(HOLE));
+    assert_ne!(label, id(&crashed(&other_words)));
+
+    let cut = "log = 'cannot cut'";
+    for (conditions, outputs, expected, why) in [
+        ("", vec![HOLE], "invalid: NEW 1", "other crashes may have the same label"),
+        (cut, vec![HOLE, &other_words], "valid: KNOWN 2", "the labels vary"),
+        (cut, vec![HOLE, NO_LEASE], "invalid: NEW 1 KNOWN 1", "another crash"),
+        (cut, vec![&survived], "invalid: NEW 1", "only an earlier line of another crash fits"),
+        ("log = 'Shutting down'", vec![GAP], "invalid: NEW 1", "a trace needs its own id"),
+    ] {
+        let night =
+            with_entries(&entry(&label, conditions), outputs.into_iter().map(crashed).collect());
+        assert_eq!(judged(&night, &[]), expected, "{why}");
+    }
+
+    let night = with_entries(&entry(&label, ""), vec![crashed(HOLE)]);
+    assert!(markdown(&night, &[]).contains("has no trace"));
+}
+
+#[test]
 fn each_crash_of_a_run_must_fit_the_pattern() {
     let run = run_with("crashes", ["no lease for key alpha", "no lease for key omega"].map(crash));
-    assert_eq!(run.failures.len(), 1, "both crashes have one id");
+    assert_eq!(run.distinct_failures().len(), 1, "both crashes have one id");
     let night = with_entries(&entry(&id(&run), "log = 'alpha'"), vec![run]);
     assert_eq!(
         judged(&night, &[]),
-        "invalid: NEW 1",
+        "invalid: NEW 1 KNOWN 1",
         "the entry does not cover the crash with omega"
     );
 }
@@ -175,19 +210,91 @@ fn the_pattern_of_another_failure_is_sought_in_the_logs_of_its_run() {
 
 #[test]
 fn the_proposed_conditions_accept_their_failure() {
-    for output in [GAP, "can't read \"C:\\db\" (a[+]) ``` '''"] {
+    for output in [GAP, HOLE, "can't read \"C:\\db\" (a[+]) ``` '''"] {
         let failure =
             Finding { faults_in_window: Some(["kill".to_owned()].into()), ..crash(output) };
         let run = run_with("crashes", [failure]);
         let text = markdown(&with_entries("", vec![run.clone()]), &[]);
         let proposed = text.split_once("```toml\n").unwrap().1.split_once("\n```").unwrap().0;
-        let entries = proposed.replace("# log", "log").replace("# fault", "fault");
+        assert_eq!(judged(&with_entries(proposed, vec![run.clone()]), &[]), "valid: KNOWN 1");
 
-        let night = with_entries(&entries, vec![run, crashed(NO_VOTE)]);
+        let after_kill = |output| {
+            let faults_in_window = Some(["kill".to_owned()].into());
+            run_with("crashes", [Finding { faults_in_window, ..crash(output) }])
+        };
+        let night = with_entries(proposed, vec![run, after_kill(NO_VOTE), after_kill(NO_LEASE)]);
         let listed = night.header.plan.known.keys().next().unwrap();
         assert!(listed.log.is_some() && listed.fault.is_some(), "{proposed}");
-        assert_eq!(judged(&night, &[]), "invalid: NEW 1 KNOWN 1", "{proposed}");
+        assert_eq!(judged(&night, &[]), "invalid: NEW 1 NEW 1 KNOWN 1", "{proposed}");
     }
+}
+
+#[test]
+fn the_proposed_entries_are_the_narrowest_that_make_their_night_valid() {
+    use FailureKind::{MissedWrite, StaleRead};
+    let run = |kind, window: &[&str]| run_with("linearizable", [answer(kind, window)]);
+    let loss = |window: &[&str]| run(FailureKind::LOST_WRITE, window);
+    let both = ["power-loss", "partition"].map(|class| answer(FailureKind::LOST_WRITE, &[class]));
+
+    for (runs, expected, why) in [
+        (vec![lost("power-loss")], &["power-loss"][..], "the window has one class"),
+        (vec![loss(&["flap", "pause"]), loss(&["pause"])], &["pause"], "one class fits both runs"),
+        (
+            vec![run_with("linearizable", both)],
+            &["partition", "power-loss"],
+            "no class fits both losses",
+        ),
+        (vec![lost("pause"), loss(&[])], &["none"], "one window has no fault"),
+        (
+            vec![lost("pause"), run(MissedWrite, &["pause"])],
+            &["pause"],
+            "the loss explains the symptom",
+        ),
+        (
+            vec![lost("pause"), run(MissedWrite, &["flap"])],
+            &["pause", "flap"],
+            "the symptom has another fault",
+        ),
+        (
+            vec![lost("pause"), run(StaleRead, &["flap"])],
+            &["pause", "flap"],
+            "there are two failures",
+        ),
+    ] {
+        let night = with_entries(&proposed(&runs), runs);
+        let entries = night.header.plan.known.keys();
+        let faults = Vec::from_iter(entries.map(|entry| entry.fault.as_deref().unwrap_or("none")));
+        assert_eq!(faults, expected, "{why}");
+        assert_eq!(NightSummary::new(&night, &[]).verdict, Verdict::Valid, "{why}");
+        assert_eq!(proposed_entries(&night), [], "{why}");
+    }
+
+    let night = with_entries(&proposed(&[lost("power-loss")]), vec![lost("partition")]);
+    assert_eq!(judged(&night, &[]), "invalid: NEW 1", "a loss after another fault is not accepted");
+}
+
+#[test]
+fn a_night_says_in_one_line_what_its_entries_excuse() {
+    let entries = [
+        entry(&id(&lost("kill")), "fault = 'power-loss'"),
+        // Both crashes have one form, which the line names once.
+        entry(&id(&crashed(GAP)), "log = 'cut'"),
+        entry(&id(&crashed(NO_VOTE)), "log = 'vote'"),
+        "[[known]]\ndoubt = 'untested-kill'\nreason = 'bug 7'\n".to_owned(),
+    ];
+    let night = with_entries(&entries.concat(), vec![lost("power-loss")]);
+    let summary = NightSummary::new(&night, &[]);
+    let expected = "crash with its `log`, lost-write after power-loss, untested-kill; \
+                    a second bug of such a form would pass";
+    assert_eq!((summary.verdict, &json!(summary)["excused"]), (Verdict::Valid, &json!(expected)));
+
+    let screen = formats::terminal(&summary, "index.html", &Default::default());
+    for page in [screen, formats::markdown(&summary), html::page(&summary)] {
+        assert!(page.contains("Excused") && page.contains("lost-write after power-loss"), "{page}");
+    }
+
+    let without_entries = with_entries("", vec![lost("power-loss")]);
+    assert!(json!(NightSummary::new(&without_entries, &[])).get("excused").is_none());
 }
 
 #[test]
@@ -218,100 +325,24 @@ fn panicked_in(lines: &[u32]) -> RunRecord {
 }
 
 #[test]
-fn an_id_does_not_accept_crashes_in_two_source_lines_of_one_build() {
+fn only_a_pattern_tells_two_source_lines_of_one_function_apart() {
     let run = panicked_in;
     let listed = id(&run(&[12]));
     assert_eq!(listed, id(&run(&[31])), "the id outlasts an edit");
 
-    for (conditions, runs, expected, why) in [
-        ("", vec![run(&[12]), run(&[12])], "valid: KNOWN 2", "one line"),
-        ("", vec![run(&[12]), run(&[31])], "invalid: NEW 2", "two lines in one night"),
-        ("", vec![run(&[12, 31])], "invalid: NEW 1", "two lines in one run"),
-        ("log = 'rs:12:'", vec![run(&[12, 31])], "invalid: NEW 1", "the pattern fits one of them"),
-        ("log = 'Log::cut'", vec![run(&[12, 31])], "valid: KNOWN 1", "the user accepts both"),
+    for (entries, expected, why) in [
+        (entry(&listed, ""), "valid: KNOWN 1", "both have the id"),
+        (entry(&listed, "log = 'Log::cut'"), "valid: KNOWN 1", "the user accepts both"),
+        (
+            entry(&listed, "log = 'rs:12:'"),
+            "invalid: NEW 1 KNOWN 1",
+            "the pattern fits one of them",
+        ),
+        (proposed(&[run(&[12])]), "invalid: NEW 1 KNOWN 1", "the proposed pattern has the line"),
+        (proposed(&[run(&[12, 31])]), "valid: KNOWN 1 KNOWN 1", "each line gets an entry"),
     ] {
-        let night = with_entries(&entry(&listed, conditions), runs);
-        assert_eq!(judged(&night, &[]), expected, "{why}");
-    }
-
-    let tonight = with_entries(&entry(&listed, ""), vec![run(&[31])]);
-    let mut earlier = [with_entries("", vec![run(&[12])])];
-    assert_eq!(judged(&tonight, &earlier), "invalid: OLD 1", "the same build had another line");
-    assert!(markdown(&tonight, &earlier).contains("different source lines"));
-    earlier[0].header.files = "before an edit".to_owned();
-    assert_eq!(judged(&tonight, &earlier), "valid: KNOWN 1", "the line may have moved");
-}
-
-#[test]
-fn an_upgrade_may_move_a_source_line() {
-    let mut upgraded = panicked_in(&[12, 31]);
-    upgraded.effective_classes.insert("upgrade".to_owned());
-    let night = with_entries(&entry(&id(&upgraded), ""), vec![panicked_in(&[12]), upgraded]);
-    assert_eq!(judged(&night, &[]), "valid: KNOWN 2");
-}
-
-#[test]
-fn shards_of_different_builds_may_have_different_source_lines() {
-    let entries = entry(&id(&panicked_in(&[12])), "");
-    for (commits, files, lines, verdict, why) in [
-        ([None, None], ["a", "a"], &[31][..], "invalid", "the files are the same"),
-        ([None, None], ["a", "b"], &[31], "valid", "the line may have moved"),
-        ([None, None], ["a", "b"], &[12, 31], "invalid", "one run has one build"),
-        ([Some("c1"), Some("c1")], ["a", "b"], &[31], "invalid", "both have built one commit"),
-        ([Some("c1"), None], ["a", "a"], &[31], "invalid", "the same files need no commit"),
-        ([Some("c1"), Some("c2")], ["a", "a"], &[31], "unknown", "no commit had all runs"),
-    ] {
-        let shards = tempfile::tempdir().unwrap();
-        let results = tempfile::tempdir().unwrap();
-        for (index, run) in [panicked_in(&[12]), panicked_in(lines)].into_iter().enumerate() {
-            let mut night = with_entries(&entries, vec![run]);
-            night.header.shard = Shard { number: index + 1, count: 2 };
-            night.header.commit = commits[index].map(str::to_owned);
-            night.header.files = files[index].to_owned();
-            let mut writer = JournalWriter::create(shards.path(), night.header).unwrap();
-            writer.append(JournalLine::Run(Box::new(night.runs.remove(0)))).unwrap();
-            writer.append(JournalLine::End).unwrap();
-        }
-
-        let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
-        let result = judged(&merged, &[]);
-        assert!(result.starts_with(verdict), "{why}: {result}");
-    }
-}
-
-#[test]
-fn a_known_crash_does_not_hide_that_no_node_takes_over() {
-    let with_recovery = |fact: &str| {
-        let recovery = Check::new("recovery", Verdict::Valid, "").figure(fact, true);
-        let reach = Reach::of(&VerdictDocument::of("", vec![recovery]));
-        RunRecord { reach, nodes: Some(3), ..panicked_in(&[12]) }
-    };
-    let entries = entry(&id(&panicked_in(&[12])), "");
-    for (facts, verdict, why) in [
-        (["silent_after_crash", "other"], "unknown", "no run saw a failover"),
-        (["silent_after_crash", "failover_seen"], "valid", "another run saw one"),
-        (["other", "other"], "valid", "the cluster has served after the crash"),
-    ] {
-        let result = judged(&with_entries(&entries, facts.map(with_recovery).into()), &[]);
-        assert!(result.starts_with(verdict), "{why}: {result}");
-    }
-
-    for (system, nodes, setting, verdict, why) in [
-        ("reference", 3, "faults = 'kill'", "valid", "other faults test the same cluster"),
-        ("other", 3, "", "unknown", "another system shows nothing"),
-        ("reference", 5, "", "unknown", "the seed chose more nodes, of which one may take over"),
-        ("reference", 3, "election = '2s'", "unknown", "other timers may let a node take over"),
-    ] {
-        let mut elsewhere = with_recovery("failover_seen");
-        elsewhere.system = system.to_owned();
-        elsewhere.nodes = Some(nodes);
-        elsewhere.id.combination = 1;
-        elsewhere.failures.clear();
-        elsewhere.verdict = Verdict::Valid;
-
-        let runs = vec![with_recovery("silent_after_crash"), elsewhere];
-        let result = judged(&with_entries(&format!("[[runs]]\n{setting}\n{entries}"), runs), &[]);
-        assert!(result.starts_with(verdict), "{why}: {result}");
+        let night = with_entries(&entries, vec![run(&[12, 31])]);
+        assert_eq!(judged(&night, &[]), expected, "{why}: {entries}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Follows distinct failures through nights: their ids, entries, measured causes and passes.
 
 use super::*;
-use reader::verdicts::ClassTests;
+use reader::verdicts::Reason;
 use records::causes::{self, MeasuredCause};
 
 const STALE: &str = "stale-read";
@@ -15,7 +15,8 @@ fn id(kind: &str) -> String {
 /// Returns a run with wrong answers of these kinds, after a fault of this class.
 fn run(kinds: &[&str], class: &str) -> RunRecord {
     let verdict = if kinds.is_empty() { Verdict::Valid } else { Verdict::Invalid };
-    let mut check = Check::new("linearizable", verdict, "").figure("reason", "contradicted-change");
+    let mut check = Check::new("linearizable", verdict, "");
+    check.set_reason(Some(Reason::ContradictedChange));
     check.set_findings(kinds.iter().map(|&kind| Finding {
         title: kind.to_owned(),
         faults_before: [class.to_owned()].into(),
@@ -100,18 +101,27 @@ fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
 }
 
 #[test]
-fn a_symptom_is_counted_under_a_failure_that_explains_it_only_if_the_night_has_that() {
-    let [twice, untold] = ["applied-twice", "illegal-order"].map(|kind| run(&[kind], "partition"));
-    let mut symptom = untold.clone();
-    symptom.failures[0].failure.may_belong_to =
-        vec![twice.failures[0].failure.signature.kind.clone()];
-    for (runs, expected, why) in [
-        (vec![&symptom, &twice], Verdict::Valid, "the listed bug explains the symptom"),
-        (vec![&untold, &twice], Verdict::Invalid, "it does not explain this one"),
-        (vec![&symptom], Verdict::Invalid, "the listed bug may be gone"),
+fn a_symptom_is_accepted_if_the_gravest_failure_that_may_explain_it_is_listed() {
+    const TWICE: &str = "applied-twice";
+    let twice = run(&[TWICE], "partition");
+    for (known, may_belong_to, expected, why) in [
+        (TWICE, &[TWICE][..], Verdict::Valid, "the listed bug explains the symptom"),
+        (TWICE, &[], Verdict::Invalid, "it does not explain this one"),
+        (TWICE, &[TWICE, LOSS], Verdict::Invalid, "the symptom may be a loss"),
+        (LOSS, &[TWICE, LOSS], Verdict::Valid, "it is no graver than the listed loss"),
     ] {
-        let night = planned("", &id("applied-twice"), runs.into_iter().cloned().collect());
+        let mut symptom = run(&["illegal-order"], "partition");
+        symptom.failures[0].failure.may_belong_to =
+            may_belong_to.iter().map(|&kind| kind.to_owned().into()).collect();
+
+        let mut night = planned("", &id(known), vec![symptom]);
         assert_eq!(NightSummary::new(&night, &[]).verdict, expected, "{why}");
+        night.runs.push(if known == TWICE { twice.clone() } else { run(&[LOSS], "partition") });
+        assert_eq!(
+            NightSummary::new(&night, &[]).verdict,
+            expected,
+            "no other run has a say: {why}"
+        );
     }
 }
 
@@ -127,31 +137,6 @@ fn a_neighbour_has_the_same_workload_and_night() {
 }
 
 #[test]
-fn undecided_runs_of_one_check_share_a_row_that_shows_each_reason() {
-    let runs = ["too short", "too slow"]
-        .map(|message| recorded(vec![Check::new("power", Verdict::Unknown, message)]));
-    let text = text(&night(1, runs.to_vec()), &[]);
-    let parts = ["UNKNOWN undecided-", "too short", "Also: too slow", "Runs: 2 of 2"];
-    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
-}
-
-#[test]
-fn a_loss_is_back_unless_it_is_seen_to_differ() {
-    let losing = |follows_crash| {
-        let mut run = run(&[LOSS], "partition");
-        run.failures[0].failure.follows_crash = follows_crash;
-        planned("", &id(LOSS), vec![run; 6])
-    };
-
-    // Tonight's loss follows no crash. It is new only if the earlier one is known to have followed one.
-    for (before, status) in [(Some(true), "new"), (Some(false), "back"), (None, "back")] {
-        let earlier = [planned("", &id(LOSS), six_runs(&[])), losing(before)];
-        let expected = format!("invalid: lost-write, 6, {status}");
-        assert_eq!(judged(&losing(Some(false)), &earlier), expected);
-    }
-}
-
-#[test]
 fn an_entry_covers_only_one_workload() {
     let mut runs = vec![run(&[STALE], "kill"); 2];
     runs[1].id.combination = 1;
@@ -163,7 +148,7 @@ fn an_entry_covers_only_one_workload() {
 }
 
 #[test]
-fn a_listed_failure_without_its_measured_faults_is_another_one() {
+fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
     let results = tempfile::tempdir().unwrap();
     let start = |day| JournalWriter::create(results.path(), header(day, Shard::SINGLE)).unwrap();
     let runs = vec![run(&[STALE], "partition"), run(&[STALE], "kill")];
@@ -181,11 +166,11 @@ fn a_listed_failure_without_its_measured_faults_is_another_one() {
     let mut night = planned("", &id(STALE), runs);
     assert_eq!(judged(&night, &[]), "valid: stale-read, 2, known");
     night.header.causes = start(3).journal.header.causes;
+    assert_eq!(judged(&night, &[]), "valid: stale-read, 2, known");
     let text = text(&night, &[]);
-    assert!(text.contains(&format!("NEW {}-without-partition", id(STALE))), "{text}");
-    assert!(text.contains("1 new, 1 known") && text.contains("Cause: needs partition"), "{text}");
+    assert!(text.contains("Cause: needs partition"), "{text}");
 
-    night.runs[0].folder = "later".to_owned();
+    night.runs.iter_mut().for_each(|run| run.folder = "later".to_owned());
     let fixed = [&[][..], &[STALE]].map(|kinds| planned("", &id(STALE), six_runs(kinds)));
     assert!(self::text(&night, &fixed).contains("Cause: unknown; another bug"));
 }
@@ -289,35 +274,4 @@ fn only_a_whole_night_gives_advice_about_listed_failures() {
     let mut night = planned("", &id(STALE), six_runs(&[]));
     night.gaps.insert("shard 2/2 is missing".to_owned());
     assert!(!text(&night, &[]).contains("remove it"));
-}
-
-#[test]
-fn a_class_that_another_run_tested_is_tested() {
-    let lacking = |tested: &str, missing: &str| {
-        let classes =
-            json!({"tested": [tested], "untested": [missing, "clock"], "missing": [missing]});
-        let classes: ClassTests = serde_json::from_value(classes).unwrap();
-        RunRecord { classes: Some(classes), ..record(Verdict::Unknown, "short") }
-    };
-    let mut night = night(1, vec![lacking("kill", "flap"); 2]);
-    assert_eq!(judged(&night, &[]), "unknown: short, 2, unknown");
-    night.runs.push(lacking("flap", "kill"));
-    assert_eq!(judged(&night, &[]), "valid: ");
-    assert!(formats::junit(&NightSummary::new(&night, &[])).contains("tested clock"));
-}
-
-#[test]
-fn a_night_warns_if_none_of_its_runs_saw_a_failover() {
-    let run = |is_seen: bool| {
-        let recovery = Check::new("recovery", Verdict::Valid, "")
-            .figure("failover_seen", is_seen)
-            .figure("untested_kinds", json!(if is_seen { vec![] } else { vec!["no-failover"] }));
-        RunRecord { effective_classes: ["kill".to_owned()].into(), ..recorded(vec![recovery]) }
-    };
-    for (runs, warns, why) in [
-        (vec![run(false), run(false)], true, "no run saw one"),
-        (vec![run(false), run(true)], false, "one run proves it"),
-    ] {
-        assert_eq!(text(&night(1, runs), &[]).contains("no failover happened"), warns, "{why}");
-    }
 }

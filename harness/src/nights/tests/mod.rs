@@ -1,5 +1,6 @@
 //! Tests plans, journals and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
 
+mod doubts;
 mod entries;
 mod failures;
 mod series;
@@ -15,7 +16,7 @@ use crate::args::Shard;
 use crate::batch::RunCommand;
 use crate::nights::merge::merge;
 use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
-use reader::verdicts::{Check, Verdict, VerdictDocument};
+use reader::verdicts::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument};
 use records::values::seed::Seed;
 use serde_json::json;
 use std::io::Write;
@@ -41,6 +42,7 @@ fn header(day: u8, shard: Shard) -> NightHeader {
 fn record(verdict: Verdict, message: &str) -> RunRecord {
     match verdict {
         Verdict::Invalid => failed(message),
+        Verdict::Error => recorded(vec![Check::of(CheckName::Run, verdict, message)]),
         _ => checked(vec![Check::new("assertions", verdict, message)]),
     }
 }
@@ -88,6 +90,22 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
         has_ended: true,
         ..NightJournal::new("night".into(), header(day, Shard::SINGLE))
     }
+}
+
+fn entry(id: &str, conditions: &str) -> String {
+    format!("[[known]]\nid = '{id}'\nreason = 'bug 7'\n{conditions}\n")
+}
+
+/// Returns a night with these entries, as it is read from its journal.
+fn with_entries(entries: &str, runs: Vec<RunRecord>) -> NightJournal {
+    let plan = parse("plan", &format!("[[runs]]\n{entries}")).unwrap();
+    let mut night = night(1, serde_json::from_value(json!(runs)).unwrap());
+    night.header.plan = serde_json::from_value(json!(plan)).unwrap();
+    night
+}
+
+fn crash(output: &str) -> Finding {
+    Finding::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
 }
 
 fn rows(summary: &NightSummary<'_>) -> Vec<String> {
@@ -194,9 +212,9 @@ fn a_known_failure_hides_no_other_result() {
         (beside("replicas", Invalid), Invalid, "Example: other"),
         (twice, Invalid, "Example: other"),
         (record(Unknown, "slow"), Unknown, "not everything was tested"),
-        // Another run could have shown what this one left undecided.
-        (beside("linearizable", Unknown), Valid, "may have missed"),
-        (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
+        // The entry does not excuse a doubt in the run of its failure.
+        (beside("linearizable", Unknown), Unknown, "Suspicious: other"),
+        (beside("coverage", Unknown), Unknown, "Suspicious: other"),
     ] {
         let night = listed(1, vec![failed("lost"), run]);
         let summary = NightSummary::new(&night, &[]);
@@ -205,13 +223,11 @@ fn a_known_failure_hides_no_other_result() {
         assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
     }
 
-    for (run, verdict) in [
-        // If every run leaves a check undecided, the known failure hides its result. Only coverage is excused.
-        (beside("linearizable", Unknown), Unknown),
-        (beside("programs", Error), Unknown),
-        (beside("coverage", Unknown), Valid),
-    ] {
-        assert_eq!(NightSummary::new(&listed(2, vec![run; 12]), &[]).verdict, verdict);
+    for run in
+        [beside("linearizable", Unknown), beside("programs", Error), beside("coverage", Unknown)]
+    {
+        let night = listed(2, vec![run; 12]);
+        assert_eq!(NightSummary::new(&night, &[]).verdict, Unknown);
     }
 }
 
@@ -317,7 +333,8 @@ fn only_a_complete_night_of_valid_runs_is_valid() {
 #[test]
 fn the_text_of_a_system_stays_text() {
     let text = "<img src=x> | \u{1b}c";
-    let mut journal = night(1, vec![RunRecord { system: text.to_owned(), ..failed(text) }]);
+    let doubts = vec![Doubt::suspicious(text, text)];
+    let mut journal = night(1, vec![RunRecord { system: text.to_owned(), doubts, ..failed(text) }]);
     journal.header.plan = plan_with(text, text);
     journal.header.plan.name = text.to_owned();
     journal.header.commit = Some(text.to_owned());
@@ -444,4 +461,18 @@ fn a_seeded_bug_that_was_not_found_is_named() {
     let missed = "the seeded bug double-vote, in 1 run; it changed what a node did in 1";
     assert_eq!(summary.missed_bugs, [missed]);
     assert!(html::page(&summary).contains(missed) && formats::markdown(&summary).contains(missed));
+}
+
+#[test]
+fn a_night_that_missed_its_seeded_bug_is_unknown() {
+    let mut journal = listed(1, Vec::new());
+    let plan = format!("[[runs]]\nbug = 'local-read'\n{}", entry(&lost_id(), ""));
+    journal.header.plan = parse("plan", &plan).unwrap();
+
+    let summary = NightSummary::new(&journal, &[]);
+    assert_eq!(summary.verdict, Verdict::Unknown);
+    assert!(formats::junit(&summary).contains("not tested: the seeded bug local-read"));
+
+    journal.runs[0] = failed("lost");
+    assert_eq!(NightSummary::new(&journal, &[]).verdict, Verdict::Valid, "one run has found it");
 }

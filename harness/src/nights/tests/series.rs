@@ -95,3 +95,16 @@ fn a_series_counts_the_faults_of_all_its_runs() {
     let shown = text(&series(&[run.clone(), run]));
     assert!(shown.ends_with("2 runs · 2 valid · 4 faults"), "{shown}");
 }
+
+#[test]
+fn the_runs_of_a_series_do_not_make_up_for_each_other() {
+    let kill = Subject::Fault("kill".to_owned());
+    let mut tested = document("a", &[]);
+    tested.checks[1].tested.insert(kill.clone());
+    let doubt = Doubt::untested(kill, "no kill had an effect", "run longer");
+    let untested = VerdictDocument::of("b", vec![Check::doubted(CheckName::Coverage, doubt)]);
+
+    let series = series(&[tested, untested]);
+    assert_eq!(series.summary().verdict, Verdict::Unknown);
+    assert!(text(&series).contains("Not tested no kill had an effect"), "{}", text(&series));
+}

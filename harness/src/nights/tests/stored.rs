@@ -50,17 +50,16 @@ fn loaded(run: &Value) -> NightJournal {
 }
 
 fn crashed(output: &str) -> RunRecord {
-    let log = Vec::from_iter(output.lines().map(str::to_owned));
     let mut check = Check::new("crashes", Verdict::Invalid, "");
-    check.set_findings([Finding::of_output(&log)]);
+    check.set_findings([crash(output)]);
     checked(vec![check])
 }
 
 /// Returns the verdict, and the status and the id of each row.
-fn judged(known: &str, mut runs: Vec<RunRecord>, earlier: NightJournal) -> String {
+fn judged(entries: &str, mut runs: Vec<RunRecord>, earlier: NightJournal) -> String {
     runs.resize(12, checked(vec![Check::new("crashes", Verdict::Valid, "")]));
     let mut night = night(2, runs);
-    night.header.plan = plan_with(known, "bug 7");
+    night.header.plan = with_entries(entries, Vec::new()).header.plan;
 
     let earlier = [earlier];
     let summary = NightSummary::new(&night, &earlier);
@@ -75,11 +74,17 @@ fn a_stored_id_accepts_no_other_id_and_is_never_gone() {
     for (run, stored_id) in
         [(run_with_symptom(), SYMPTOM_ID), (run_with_crash("Shutting down ·"), CRASH_ID)]
     {
-        let with = |known, runs| judged(known, runs, loaded(&run));
+        let with = |known, log, runs| judged(&entry(known, log), runs, loaded(&run));
         let absent = format!("ABSENT {stored_id}");
-        assert_eq!(with(stored_id, vec![crash.clone()]), format!("invalid, NEW {id}, {absent}"));
-        assert_eq!(with(&id, vec![crash.clone()]), format!("valid, KNOWN {id}, {absent}"));
-        assert_eq!(with(stored_id, Vec::new()), format!("valid, {absent}"));
+        assert_eq!(
+            with(stored_id, "", vec![crash.clone()]),
+            format!("invalid, NEW {id}, {absent}")
+        );
+        assert_eq!(
+            with(&id, "log = 'no entry'", vec![crash.clone()]),
+            format!("valid, KNOWN {id}, {absent}")
+        );
+        assert_eq!(with(stored_id, "", Vec::new()), format!("valid, {absent}"));
     }
 }
 
@@ -88,7 +93,7 @@ fn a_failure_that_has_kept_its_id_keeps_its_past() {
     let crash = crashed("panic: EOF\ngoroutine 1 [running]:\ndb.run()\n\t/db.go:4 +0x1");
     let failure = crash.failures[0].failure.clone();
     let earlier = loaded(&run_with_crash(&failure.signature.detail));
-    assert_eq!(judged("none", vec![crash], earlier), format!("invalid, OLD {}", failure.id()));
+    assert_eq!(judged("", vec![crash], earlier), format!("invalid, OLD {}", failure.id()));
 }
 
 #[test]
@@ -113,4 +118,47 @@ fn a_journal_of_version_1_is_resumed_and_merged() {
         {"id": "crash-1", "log": "cut", "fault": "kill", "reason": "bug 8"},
     ]);
     assert_eq!((&header["night"], &header["plan"]["known"]), (&json!(2), &entries));
+}
+
+/// Returns the verdict of a night with these entries, and with the stored runs.
+fn verdict_of(entries: &str, runs: &[&Value]) -> Verdict {
+    let runs = runs.iter().map(|run| loaded(run).runs.remove(0));
+    NightSummary::new(&with_entries(entries, runs.collect()), &[]).verdict
+}
+
+#[test]
+fn what_a_stored_run_left_undecided_is_a_doubt() {
+    let with = |fields: Value| {
+        let mut run = run_with_symptom();
+        run.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        run
+    };
+    let classes = |tested: &[&str], missing: &[&str]| json!({"tested": tested, "missing": missing});
+    let has_kill =
+        with(json!({"verdict": "valid", "symptoms": [], "classes": classes(&["kill"], &[])}));
+    let lacks_kill = with(json!({"undecided": "no kill", "classes": classes(&[], &["kill"])}));
+    let undecided = with(json!({"undecided": "2 keys are undecided"}));
+    let unknown = with(json!({"verdict": "unknown"}));
+
+    for (runs, expected, why) in [
+        (vec![&run_with_symptom()], Verdict::Valid, "the failure is listed"),
+        (vec![&lacks_kill], Verdict::Unknown, "no run has tested the class"),
+        (vec![&lacks_kill, &has_kill], Verdict::Valid, "another run has tested it"),
+        (vec![&undecided, &has_kill], Verdict::Unknown, "no run makes up for anything else"),
+        (vec![&unknown, &has_kill], Verdict::Unknown, "only the verdict was stored"),
+    ] {
+        assert_eq!(verdict_of(&entry(SYMPTOM_ID, ""), &runs), expected, "{why}");
+    }
+}
+
+#[test]
+fn a_stored_recurrence_is_a_finding_of_its_own() {
+    let mut run = run_with_crash("Shutting down ·");
+    run["failures"][0]["faults_in_window"] = json!(["kill"]);
+    run["failures"][0]["recurrences"] = json!([{"faults_in_window": ["pause"]}]);
+    let [kill, pause] =
+        ["kill", "pause"].map(|class| entry(CRASH_ID, &format!("fault = '{class}'")));
+
+    assert_eq!(verdict_of(&kill, &[&run]), Verdict::Invalid);
+    assert_eq!(verdict_of(&(kill + &pause), &[&run]), Verdict::Valid);
 }
