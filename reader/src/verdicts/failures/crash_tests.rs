@@ -109,7 +109,10 @@ fn an_error_that_the_node_survived_names_no_crash() {
     }
 
     assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · no trace");
-    assert_eq!(name("ERROR no term", Some(libc::SIGABRT)), "ERROR no term · no trace");
+    assert_eq!(
+        name("ERROR no term", Some(libc::SIGABRT)),
+        "SIGABRT after ERROR no term · no trace"
+    );
 }
 
 #[test]

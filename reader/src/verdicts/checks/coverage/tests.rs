@@ -323,10 +323,12 @@ fn assemble(plan: &PlanRecord, operations: &str, receipts: &[Receipt], search: &
 fn a_class_that_was_named_or_chosen_and_not_tested_is_a_doubt_even_beside_a_finding() {
     let vain = |start| Receipt { effective: false, ..fault("flap", 1, start) };
     let flap = Subject::Fault("flap".to_owned());
-    for (flaps, text, is_lack_of_time) in [
+    for (flaps, text, needs_more_time) in [
         (vec![], "no flap was injected", true),
-        (vec![vain(40)], "no flap had an effect", false),
-        (vec![vain(40), vain(60)], "no flap had an effect", false),
+        (vec![vain(40)], "no flap had an effect", true),
+        (vec![vain(40), vain(60)], "no flap had an effect", true),
+        // Further attempts are unlikely to differ.
+        ([40, 50, 60, 70].map(vain).to_vec(), "no flap had an effect", false),
         (vec![fault("flap", 1, 40)], "no operation was tried during the last flap", false),
     ] {
         let receipts = [vec![fault("pause", 1, 20)], flaps].concat();
@@ -344,7 +346,7 @@ fn a_class_that_was_named_or_chosen_and_not_tested_is_a_doubt_even_beside_a_find
                 assert_eq!((doubt.id.as_str(), doubt.subject()), ("untested-flap", Some(&flap)));
                 assert!(doubt.text.starts_with(text), "{doubt:?}");
                 assert_eq!(doubt.remedy.lines().count(), 1, "{doubt:?}");
-                assert_eq!(doubt.remedy == Doubt::MORE_TIME, is_lack_of_time, "{doubt:?}");
+                assert_eq!(doubt.remedy == Doubt::MORE_TIME, needs_more_time, "{doubt:?}");
                 assert_eq!(doubt.turn, Some(Turn::Round(Some("flap".to_owned()))));
 
                 let tested = document.tested();
