@@ -120,7 +120,8 @@ pub(super) fn parse_all(tables: Value) -> Result<KnownEntries, Failure> {
         let (entry, reason) =
             parse(&table).map_err(|e| e.within(&format!("`[[known]]` {number}")))?;
         let id = entry.id.clone();
-        if reason.trim().is_empty() || known.insert(entry, reason).is_some() {
+        // Two rows of a night may propose the same entry for a symptom, so an exact copy is no mistake.
+        if reason.trim().is_empty() || *known.entry(entry).or_insert(reason.clone()) != reason {
             return Err(Failure::usage(format!(
                 "list the known failure `{id}` once, with a reason"
             )));

@@ -5,8 +5,10 @@ use crate::nights::proposed_entries;
 use records::RunFolder;
 
 /// Two crashes with traces.
-const GAP: &str = "a.Gap: no entry 7 after \"alpha\"\n\tat db.Log.cut(Log.java:4)\nShutting down";
-const NO_VOTE: &str = "a.NoVote: term 3\n\tat db.Raft.vote(Raft.java:9)\nShutting down";
+const GAP: &str = "Exception in thread \"main\" a.Gap: no entry 7 after \"alpha\"\n\
+                   \tat db.Log.cut(Log.java:4)\nShutting down";
+const NO_VOTE: &str = "Exception in thread \"main\" a.NoVote: term 3\n\
+                       \tat db.Raft.vote(Raft.java:9)\nShutting down";
 /// Two crashes without traces.
 const HOLE: &str = "cannot cut the log: entry 7 is missing\nShutting down";
 const NO_LEASE: &str = "the lease of term 3 is gone\nShutting down";
@@ -122,16 +124,16 @@ fn a_fault_is_judged_for_each_occurrence_in_a_run() {
 
 #[test]
 fn a_crash_with_a_trace_needs_its_id_and_must_fit_the_pattern() {
-    let other_key = GAP.replace("alpha", "omega");
+    let other_error = GAP.replace("no entry", "a bad entry");
     let after_load = format!("12:00:01 INFO loading\n{GAP}");
     let survived = format!("12:00:01 INFO db.Log.cut is slow\n{NO_VOTE}");
-    assert_ne!(id(&crashed(GAP)), id(&crashed(&other_key)));
+    assert_ne!(id(&crashed(GAP)), id(&crashed(&other_error)));
     assert!(!crash(GAP).is_untraced_crash());
     let only_id = with_entries(&entry(&id(&crashed(GAP)), ""), vec![crashed(GAP)]);
     assert_eq!(judged(&only_id, &[]), "valid: KNOWN 1");
 
     for (pattern, outputs, expected, why) in [
-        (r"db\.Log\.cut", vec![GAP, &other_key], "invalid: NEW 1 KNOWN 1", "another id fits too"),
+        (r"db\.Log\.cut", vec![GAP, &other_error], "invalid: NEW 1 KNOWN 1", "another id fits too"),
         (r"db\.Log\.cut", vec![GAP, NO_VOTE], "invalid: NEW 1 KNOWN 1", "another crash"),
         (
             r"db\.Log\.cut",
@@ -271,6 +273,23 @@ fn the_proposed_entries_are_the_narrowest_that_make_their_night_valid() {
 
     let night = with_entries(&proposed(&[lost("power-loss")]), vec![lost("partition")]);
     assert_eq!(judged(&night, &[]), "invalid: NEW 1", "a loss after another fault is not accepted");
+}
+
+#[test]
+fn an_entry_that_two_rows_propose_may_be_pasted_twice() {
+    let missed = answer(FailureKind::MissedWrite, &["pause"]);
+    // Only this missed write is shown under the stale read.
+    let rested = Finding { has_all_resting_keys: true, ..missed.clone() };
+    let findings = [missed, rested, answer(FailureKind::StaleRead, &["pause"])];
+    let runs = findings.map(|finding| run_with("linearizable", [finding]));
+
+    let entries = proposed(&runs);
+    assert_eq!(entries.matches(&id(&runs[0])).count(), 2, "{entries}");
+    assert_eq!(judged(&with_entries(&entries, runs.into()), &[]), "valid: KNOWN 2 KNOWN 1");
+
+    let two_reasons = entries.clone() + &entries.replace("why it may stay", "bug 7");
+    let message = parse("plan", &format!("[[runs]]\n{two_reasons}")).unwrap_err().message;
+    assert!(message.contains("once, with a reason"), "{message}");
 }
 
 #[test]
