@@ -2,7 +2,7 @@
 
 use crate::entries::{draw_entries, plain_entry};
 use crate::fake_environment::FakeEnvironment;
-use faults::{Budget, Entry, Load, Nemesis, Receipt, Schedule, Settings, Target, registry};
+use faults::{Budget, Entry, Nemesis, Receipt, Schedule, Settings, Target, registry};
 use serde_json::{Value, json};
 use std::future::pending;
 use std::time::Duration;

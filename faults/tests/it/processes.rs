@@ -1,13 +1,14 @@
 //! Tests crashes, starved nodes and clocks against a fake environment: which calls the faults make, in which order, and
 //! when a fault counts as effective.
 
+use crate::entries::draw_entries;
 use crate::entries::{draw_rounds, plain_entry};
 use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
 use faults::{
     Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
-    EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
+    EnvironmentError, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
     PlayedSchedule, ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target,
     registry,
 };
@@ -15,7 +16,6 @@ use history::{Nanos, NodeId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::iter::repeat;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

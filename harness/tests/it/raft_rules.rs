@@ -113,7 +113,7 @@ fn the_simulated_raft_is_never_accused() {
             check.verdict(),
             Verdict::Valid,
             "seed {seed}: {:#?}",
-            check.facts.get("proofs")
+            serde_json::json!(check)["proofs"]
         );
     }
 }

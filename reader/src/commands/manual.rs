@@ -30,6 +30,7 @@ macro_rules! manual {
                 "moments": "faults at a disk operation, a log line or a message; crash states";
                 "raft-rules": "Raft's rules, checked on the messages between nodes";
                 "ci": "GitHub, GitLab and cron; nights of many runs; known failures";
+                "green": "the rules by which a run and a night pass";
                 "cargo-test": "start a run from `cargo test`";
                 "library": "check a concurrent data structure in a Rust test, without a cluster";
                 "hosts": "nodes on several hosts, through ssh";

@@ -207,15 +207,16 @@ mod tests {
     use super::*;
     use crate::verdicts::failures::Reach;
     use crate::verdicts::trials::{SoughtFailure, TrialOutcome};
+    use serde_json::json;
 
-    fn loaded(check: Check) -> VerdictDocument {
-        verdict(VerdictDocument::of("run", vec![check]))
+    fn loaded(check: Value) -> VerdictDocument {
+        verdict(VerdictDocument::of("run", vec![serde_json::from_value(check).unwrap()]))
     }
 
-    fn crashes(failure: Finding) -> Check {
+    fn crashes(failure: Finding) -> Value {
         let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "n1 ended");
-        check.set_findings([failure]);
-        check
+        check.set_findings([Finding { faults_in_window: Some([].into()), ..failure }]);
+        json!(check)
     }
 
     #[test]
@@ -223,7 +224,8 @@ mod tests {
         let current = Finding::of_output(&["Shutting down".to_owned()]);
         let signature = Signature::new(FailureKind::Crash, "Shutting down ·");
         let without_parts = Finding::new(signature, Gravity::Crash, "a node crashed");
-        let only_message = Check::of(CheckName::Crashes, Verdict::Invalid, "n1 ended: no entry");
+        let only_message =
+            json!({"name": "crashes", "verdict": "invalid", "message": "n1 ended: no entry"});
         let passed = [CheckName::Crashes, CheckName::Coverage];
         let passed = passed.map(|name| Check::of(name, Verdict::Valid, ""));
         let calm_run = Reach::of(&VerdictDocument::of("run", passed.into()));

@@ -66,10 +66,8 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Invokes operations until `end` becomes true. An operation in flight at that point may run until its deadline.
-    ///
-    /// # Errors
-    /// When an operation could not be recorded. The run then cannot continue.
+    /// Opens a session, and runs in it at once.
+    #[cfg(test)]
     pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
         let session = self.open();
         self.run_in(session, end).await
@@ -142,7 +140,10 @@ pub(crate) struct ReadyWorker {
 }
 
 impl ReadyWorker {
-    /// Like [`Worker::run`].
+    /// Invokes operations until `end` becomes true. An operation in flight at that point may run until its deadline.
+    ///
+    /// # Errors
+    /// When an operation could not be recorded. The run then cannot continue.
     pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
         self.worker.run_in(self.session, end).await
     }

@@ -9,20 +9,22 @@ const DOCUMENT: &str = "format verdict provisional seconds/run seconds/work harn
 const COVERAGE: &str = "faults ok_during_faults ok_after_heal leader_changes reads_across_leader_change \
     log_truncations snapshots_installed elections_without_winner marks/ack-on-append";
 const FAILURE: &str = "id signature/kind signature/crash/error signature/crash/place gravity verdict check \
-    violation may_belong_to has_all_resting_keys follows_crash outputs/*/signal outputs/*/pattern";
-const WINDOW: &str = "seen_right time suspects faults_before faults_in_window recurrences";
-const CHECK: &str = "name verdict reason nodes untested_kinds unknown keys keys_valid promise levels/*/verdict \
+    violation may_belong_to has_all_resting_keys outputs/*/signal outputs/*/pattern";
+const WINDOW: &str = "seen_right time suspects faults_before faults_in_window \
+    recurrences/*/time recurrences/*/faults_in_window";
+const CHECK: &str = "name verdict doubts/*/id reason nodes untested_kinds unknown keys keys_valid promise levels/*/verdict \
     strongest_level advised_level weakest_violated/level staleness lost_writes delivered redelivered lost repeated \
-    unexpected excused undrained failure_evidence/*/first_wrong/operation last_strike classes class_tests \
+    unexpected excused undrained failure_evidence/*/first_wrong/operation last_strike classes \
     moments/seen moments/struck durability all_synced failovers failover_ms leaders_observed \
-    mixed_versions_seconds not_reached/*/code by_fault restarts leads/*/code seconds limit_seconds period_seconds \
-    failover_seen silent_after_crash concurrency_max reads_across_leader_change cas_success_rate unsupported \
-    too_short position messages rules proofs/*/rule proofs/*/node suspicions/*/rule compared at_revision wrong \
+    mixed_versions_seconds by_fault restarts leads/*/code seconds limit_seconds period_seconds \
+    failover_seen concurrency_max reads_across_leader_change cas_success_rate unsupported \
+    position messages rules proofs/*/rule proofs/*/node suspicions/*/rule compared at_revision wrong \
     not_taken started read undecided assertions drivers checks groups handovers later_elections equal_digests \
     answers highest contradictions files";
 const VIOLATION: &str =
     "key exact operations/*/operation cycle/*/why explanation/culprit explanation/contradicted";
 const SENTENCES: &str = "failures/*/title failures/*/headline checks/*/message checks/*/warnings checks/*/hints \
+    checks/*/doubts/*/remedy \
     checks/*/origin/fault checks/*/leads/*/text checks/*/findings checks/0/violations/0/explanation/reasons";
 /// The later violations of a check mostly repeat the first ones.
 const VIOLATIONS_SHOWN: usize = 3;

@@ -97,7 +97,8 @@ fn a_stall_shows_progress_and_what_repeats_until_the_limit() {
     let judge = |_: &Facts<'_>| {
         let mut check = Check::new("recovery", Verdict::Invalid, "n2 did not catch up");
         check.set_moment(Nanos(2_000_000_000));
-        check.figure("limit_seconds", 4)
+        check.details.limit_seconds = Some(4.0);
+        check
     };
     let status = |node, commit| json!({"type": "status", "node": node, "role": "follower", "term": 2, "commit": commit, "last": 0});
     let seen = [(1, status("n1", 7)), (1, status("n2", 7)), (4, status("n1", 9))];

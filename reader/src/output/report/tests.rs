@@ -58,7 +58,7 @@ fn exhibits_and_commands_are_text_in_the_page_and_in_markdown() {
     let inputs = super::Inputs::load(&RunFolder::open(&testdata("invalid")).unwrap());
     let mut page = super::build(&inputs);
     let exhibits = serde_json::json!([{"lines": ["<q>```"]}, {"table": [["<q>"], ["<q>"]]}]);
-    page.checks[0].facts.insert("exhibits".to_owned(), exhibits);
+    page.checks[0].details.exhibits = serde_json::from_value(exhibits).unwrap();
     let html = super::html(&inputs, &page);
     assert!(html.contains("<td>&lt;q&gt;") && html.contains("<code>harness retest "));
     assert!(!html.contains("<q>"));

@@ -388,19 +388,12 @@ fn colour_changes_no_word() {
 
 #[test]
 fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
-    for (name, fact, count, has_row) in [
-        // No state was read, so the pass says nothing.
-        ("states", "read", 0, true),
-        ("states", "read", 3, false),
-        // Messages may be missing from the record.
-        ("protocol", "killed_lives", 1, true),
-        ("protocol", "dropped", 1, true),
-        ("protocol", "dropped", 0, false),
-    ] {
-        let check = Check::new(name, Verdict::Valid, "its message").figure(fact, count);
+    for has_row in [true, false] {
+        let mut check = Check::new("states", Verdict::Valid, "its message");
+        check.details.has_news = has_row;
         let document = document(Verdict::Valid, check);
         let text = summary::render(&document, &context(), &Style::default());
-        assert_eq!(text.contains("its message"), has_row, "{fact} {count}: {text}");
+        assert_eq!(text.contains("its message"), has_row, "{text}");
     }
 }
 
@@ -435,14 +428,12 @@ fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
         coverage.warnings.push("durability was not tested".to_owned());
         coverage.warn_of_cause("n1 made no sync".to_owned());
         let mut clients = Check::new("clients", Verdict::Valid, "");
-        clients.warn_of_time("no time to restart a client".to_owned());
         clients.warnings.push("a client was slow".to_owned());
         let checks = vec![Check::new("crashes", verdict, "n1 exited"), clients, coverage];
         let document = VerdictDocument::of("run", checks);
 
         let text = summary::render_with(&document, &context(), &Style::default(), is_verbose);
         assert_eq!(text.contains("durability was not tested"), is_shown, "{text}");
-        assert_eq!(text.contains("no time to restart"), is_shown, "{text}");
         assert_eq!(text.matches("n1 made no sync").count(), 1, "this may explain it: {text}");
         assert!(text.contains("a client was slow"), "this may cast doubt on a violation: {text}");
     }

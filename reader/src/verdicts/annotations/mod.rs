@@ -137,7 +137,9 @@ fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>
 mod tests {
     use super::*;
     use crate::verdicts::Verdict;
+    use crate::verdicts::evidence::facts::Facts;
     use crate::verdicts::explanation::ShownChecks;
+    use crate::verdicts::failures::Finding;
     use history::{Header, History, NodeId, Order};
     use serde_json::{from_value, json};
 
@@ -162,13 +164,8 @@ mod tests {
         }));
         add_windows(&mut checks, &Evidence::of(facts));
 
-        let failure = json!(checks[0].failures()[0]);
-        assert_eq!(failure["faults_in_window"], json!(["kill"]));
-        let later = json!([
-            {"time": 60 * SECOND, "seen_right": 59 * SECOND, "faults_in_window": []},
-            {"time": 101 * SECOND, "seen_right": 100 * SECOND, "faults_in_window": ["pause"]},
-        ]);
-        assert_eq!(failure["recurrences"], later);
+        let windows = checks[0].findings.iter().map(|finding| &finding.faults_in_window);
+        assert_eq!(json!(Vec::from_iter(windows)), json!([["kill"], ["kill"], [], [], ["pause"]]));
     }
 
     #[test]

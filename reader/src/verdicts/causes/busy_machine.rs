@@ -79,6 +79,7 @@ fn elections_under_load(facts: &Facts<'_>) -> usize {
 mod tests {
     use super::*;
     use crate::verdicts::evidence::facts::Injection;
+    use crate::verdicts::{CheckName, Doubt};
     use history::{Header, History, Order};
     use records::recovery::{Loss, WaitRecord};
     use records::{Observation, Observed};
@@ -107,10 +108,9 @@ mod tests {
         let waits = Some(&waits[..]);
         let facts = Facts { observations: &observations, injections, waits, ..Facts::of(&history) };
 
-        let mut checks = [Check::of(name, Verdict::Unknown, "too little".to_owned())];
-        checks[0].hints.push(LONGER.to_owned());
+        let mut checks = [Check::doubted(name, Doubt::suspicious("too little", LONGER))];
         replace_advice(&mut checks, &facts, Some(Duration::from_millis(45)));
-        checks[0].hints.clone()
+        checks[0].doubts.iter().map(|doubt| doubt.remedy.clone()).collect()
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Tests how the checks treat redirects, busy machines, and runs in which little succeeded.
 
 use super::advice;
-use crate::verdicts::checks::coverage::coverage;
 use crate::verdicts::checks::power::power;
 use crate::verdicts::checks::recovery::recovery;
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -81,7 +80,7 @@ impl Run {
     }
 
     fn power(&self) -> Check {
-        power(&self.facts(), 0)
+        power(&self.facts(), 0, false)
     }
 }
 
@@ -185,15 +184,15 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
         (check.verdict(), &check.warnings[..]),
         (Verdict::Unknown, &[errors.to_owned()][..])
     );
-    assert_eq!(check.facts["errors"][0], json!({"error": "b", "count": 2}));
+    assert_eq!(json!(check)["errors"][0], json!({"error": "b", "count": 2}));
 
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 fail a"]);
     assert_eq!(check.message, "no write succeeded while clients worked");
-    assert!(check.hints[0].contains("`--time`"), "one attempt says little");
+    assert!(check.remedies()[0].contains("`--time`"), "one attempt says little");
 
     let check = judge(&[&["3 read n1 n1 ok"][..], &["4 write n1 n1 fail a"; 40]].concat());
     // After 40 failed writes, a longer run would not help.
-    assert!(!check.hints[0].contains("`--time`"), "{check:?}");
+    assert!(!check.remedies()[0].contains("`--time`"), "{check:?}");
 
     let check = judge(&["3 read n1 n1 ok", "4 write n1 n1 ok", "5 write n1 n1 fail a"]);
     assert_eq!(
@@ -217,10 +216,10 @@ fn more_time_is_advised_only_where_it_helps() {
         run.injections[0].ineffective = Some(String::new());
         run.injections[0].cause = cause;
         run.injections = vec![run.injections[0].clone(); count];
-        advice::for_coverage(&run.facts(), &coverage(&run.facts()).1).concat()
+        advice::for_class(&run.facts(), "partition")
     };
     assert!(hints(0, None).contains("`--time`") && hints(1, None).contains("`--time`"));
-    assert_eq!(hints(9, None), "");
+    assert!(!hints(9, None).contains("`--time`"));
     let idle = hints(1, Some(faults::Cause::NoTraffic));
     assert!(idle.contains("`--faults pause`") && !idle.contains("`--time`"), "{idle}");
 }

@@ -64,6 +64,7 @@ fn truncate(text: &str, room: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::Verdict;
     use history::{Header, History, Nanos, NodeId, Order};
     use records::Observation;
 
@@ -95,7 +96,7 @@ mod tests {
 
         let two = check(&[(Some(NodeId(2)), "it ended"), (None, "x")]);
         assert_eq!(two.message, "a client of n2: it ended (and 1 more)");
-        assert_eq!(two.facts["findings"].as_array().unwrap().len(), 2);
+        assert_eq!(serde_json::json!(two)["findings"].as_array().unwrap().len(), 2);
 
         // A long message is shortened within its quotation, and the facts keep the whole text.
         let long = format!("it wrote `{}`, which is not JSON", "a".repeat(150));
@@ -103,7 +104,10 @@ mod tests {
         let a = "a".repeat(19);
         let told = format!("a client of n2: it wrote `{a}…`, which is not JSON (and 1 more)");
         assert_eq!(cut.message, told);
-        assert_eq!(cut.facts["findings"][0], format!("a client of n2: {long}; it was asked `x`"));
+        assert_eq!(
+            serde_json::json!(cut)["findings"][0],
+            format!("a client of n2: {long}; it was asked `x`")
+        );
 
         // Without a quotation, the end is cut.
         let endless = check(&[(None, &"b".repeat(500)), (None, "x")]).message;

@@ -257,6 +257,7 @@ fn violation(
 
 #[cfg(test)]
 mod tests {
+    use crate::verdicts::Verdict;
     use crate::verdicts::can_fail_from_missing_file;
     use crate::verdicts::checks::crash_states::*;
     use history::{Nanos, NodeId};
@@ -292,7 +293,11 @@ mod tests {
             (Verdict::Valid, 1),
             "one start is enough, and the doubt remains as a warning"
         );
-        assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
+        assert!(
+            serde_json::json!(check)["started"] == 1 && serde_json::json!(check)["read"] == 0,
+            "{check:?}"
+        );
+        assert!(check.details.has_news, "a pass that has read no state gets a row");
 
         // A failure that could not be confirmed prevents a pass, whatever the other states showed.
         for other in [TrialResult::Valid, unknown()] {
@@ -316,7 +321,10 @@ mod tests {
         let check = judge(&records, true).unwrap();
         assert_eq!(check.verdict(), Verdict::Valid);
         // States of the first start count neither as started nor as undecided.
-        assert!(check.facts["started"] == 1 && check.facts["undecided"] == 0, "{check:?}");
+        assert!(
+            serde_json::json!(check)["started"] == 1 && serde_json::json!(check)["undecided"] == 0,
+            "{check:?}"
+        );
         let warning = "on the files of a crash in its first start (before the creation of `id`), n1 crashed: no id; \
                        this is a bug only if the server should start unattended after such a crash";
         assert_eq!(check.warnings, [warning]);

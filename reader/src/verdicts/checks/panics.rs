@@ -25,13 +25,13 @@ const DOUBT_LIMIT: usize = 10;
 const REMEDY: &str =
     "`harness logs` shows the line; if it is a crash, let the process exit after a panic";
 
+/// The word stands alone, and is no part of a name such as `panic_on_error` or `panic.go`.
+static PANIC: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(?i-u)(^|[\s"'\[(=])panic(ked)?($|[\s"'\]):,!])"#).expect("the pattern is valid")
+});
+
 /// Returns a doubt for each different line that reports a panic during the work or the recovery.
 pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
-    // The word stands alone, and is no part of a name such as `panic_on_error` or `panic.go`.
-    static PANIC: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"(?i-u)(^|[\s"'\[(=])panic(ked)?($|[\s"'\]):,!])"#)
-            .expect("the pattern is valid")
-    });
     let facts = &evidence.facts;
     let (Some(folder), Some(work)) = (evidence.folder, facts.phase(Phase::Work)) else {
         return Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
             let text = String::from_utf8_lossy(&line.bytes);
             let text = without_colours(text.trim());
             if time < stop
-                && !is_explained(facts, node, time)
+                && !is_explained(facts, node, time, &text)
                 && seen.insert(shape(&text))
                 && time >= work
             {
@@ -64,10 +64,14 @@ pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Returns whether the check `crashes` has judged a panic at `time`, or a fault of the node's disk allows it.
-fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos) -> bool {
+/// Returns whether the check `crashes` has judged the panic that logged `text` at `time`, or a fault of the node's disk allows it.
+fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> bool {
     let is_judged = facts.observations.iter().any(|seen| match &seen.what {
-        Observed::SurvivedPanic { node: panicked, .. } => *panicked == node,
+        Observed::SurvivedPanic { node: panicked, log } => {
+            // The stored lines may be shortened.
+            let mut headings = log.iter().filter(|line| PANIC.is_match(line.as_bytes()));
+            *panicked == node && headings.any(|line| shape(text).contains(&shape(line)))
+        }
         Observed::Exit { node: ended, cause, .. } => {
             let is_own = !matches!(cause, ExitCause::Fault | ExitCause::Stop);
             *ended == node && is_own && seen.time.0.abs_diff(time.0) <= EXIT_NANOS
@@ -79,4 +83,42 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos) -> bool {
         || earlier.any(|fault| {
             fault.nodes.contains(&node) && registry::needs(&fault.fault, Capability::Disk)
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::report::logs::tests::write_log;
+    use history::{Header, History, Order};
+    use records::{Observation, RunFolder};
+
+    #[test]
+    fn a_panic_that_nothing_has_judged_is_a_doubt() {
+        let parsed = "thread 'a' panicked at src/log.rs:1:2:";
+        let unparsed = "ERROR task panicked: no such entry";
+        let seen = |seconds: u64, what| Observation { time: Nanos(seconds * 1_000_000_000), what };
+        let observations = &[
+            seen(2, Observed::Phase { phase: Phase::Work }),
+            seen(3, Observed::SurvivedPanic { node: NodeId(1), log: vec![parsed.to_owned()] }),
+            seen(9, Observed::Phase { phase: Phase::Stop }),
+        ];
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+
+        for (log, count, why) in [
+            (&[(3, parsed)][..], 0, "it is a finding"),
+            (&[(3, parsed), (4, unparsed), (5, unparsed)], 1, "a finding excuses no other panic"),
+            (&[(4, "panic_on_error=false in panic.go")], 0, "the word is part of a name"),
+            (&[(1, "on error: panic"), (4, "on error: panic")], 0, "each start prints it"),
+            (&[(10, unparsed)], 0, "the node was told to stop"),
+        ] {
+            let results = tempfile::tempdir().unwrap();
+            let folder = RunFolder::at(&results.path().join("run"));
+            let lines = log.iter().map(|(second, line)| (second * 1_000, (*line).to_owned()));
+            write_log(&folder, "n1", lines);
+
+            let facts = Facts { observations, nodes: 1, ..Facts::of(&history) };
+            let evidence = Evidence { folder: Some(&folder), ..Evidence::of(facts) };
+            assert_eq!(doubts(&evidence).len(), count, "{why}");
+        }
+    }
 }

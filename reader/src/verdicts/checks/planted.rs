@@ -80,11 +80,12 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::Verdict;
 
     #[test]
     fn few_places_or_few_catches_are_no_pass() {
         for (planted, caught, expected) in [
-            // The verdict, the warnings and the hints: 90 % is good, 50 % is just enough, and 49 % is not.
+            // The verdict, the warnings and the doubts: 90 % is good, 50 % is just enough, and 49 % is not.
             (100, 90, (Verdict::Valid, 0, 0)),
             (100, 50, (Verdict::Valid, 1, 0)),
             (100, 49, (Verdict::Unknown, 0, 1)),
@@ -93,7 +94,7 @@ mod tests {
         ] {
             let counts = [PlantedCounts { kind: "stale read", planted, caught }];
             let check = judge_counts(&counts, "advice".to_owned(), false);
-            assert_eq!((check.verdict(), check.warnings.len(), check.hints.len()), expected);
+            assert_eq!((check.verdict(), check.warnings.len(), check.doubts.len()), expected);
         }
     }
 }

@@ -213,7 +213,7 @@ mod tests {
             check.message,
             "read k1 through n1, asked at 0.000002 s, found revision 6; write k1 through n2 had made 7, answered at 0.000001 s"
         );
-        assert_eq!(check.facts["contradictions"].as_array().unwrap().len(), 1);
+        assert_eq!(serde_json::json!(check)["contradictions"].as_array().unwrap().len(), 1);
         assert_eq!(
             verdict(&[write(0, 10, 7), read(20, 30, 7)]),
             Verdict::Valid,
@@ -248,7 +248,11 @@ mod tests {
         assert_eq!(verdict(&[write(0, 30, 8), write(10, 40, 8)]), Verdict::Invalid, "two at once");
         assert_eq!(verdict(&[read(0, 30, 8), write(10, 40, 8)]), Verdict::Valid, "read meanwhile");
         let twice = [write(0, 10, 8), write(20, 30, 8)];
-        assert_eq!(revisions(&twice).facts["contradictions"].as_array().unwrap().len(), 1, "once");
+        assert_eq!(
+            serde_json::json!(revisions(&twice))["contradictions"].as_array().unwrap().len(),
+            1,
+            "once"
+        );
     }
 
     /// Returns which of three invalid checks name the known bug as their probable cause.
@@ -292,7 +296,10 @@ mod tests {
         assert_eq!(verdict(&[]), Verdict::Unknown);
         let many: Vec<Revision> = (0..40).map(|n| read(100 * n, 100 * n + 50, 100 - n)).collect();
         let check = revisions(&many);
-        assert_eq!(check.facts["contradictions"].as_array().unwrap().len(), MAX_REPORTED);
+        assert_eq!(
+            serde_json::json!(check)["contradictions"].as_array().unwrap().len(),
+            MAX_REPORTED
+        );
         assert!(check.message.ends_with(", and 38 more"), "{}", check.message);
     }
 }

@@ -207,7 +207,7 @@ mod tests {
     }
 
     fn judged(events: &[ShardEvent]) -> String {
-        let check = shards(&timed([&split(), events].concat()), 3);
+        let check = shards(&timed([&split(), events].concat()), 3, false);
         format!("{}: {}", check.verdict(), check.message)
     }
 
@@ -241,14 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn faults_that_met_no_prepared_transaction_are_a_warning() {
-        let warnings = |prepared| {
+    fn faults_that_met_a_prepared_transaction_are_counted() {
+        let count = |prepared| {
             let fault = ShardEvent::Fault { id: 1, prepared, in_transit: false };
-            shards(&timed([fault]), 3).warnings.len()
+            shards(&timed([fault]), 3, false).figures["faults_while_prepared"].clone()
         };
         assert_eq!(
-            [warnings(0), warnings(1)],
-            [1, 0],
+            [count(0), count(1)],
+            [0, 1],
             "only a fault that met a prepared transaction tests the commit protocol"
         );
     }
@@ -262,6 +262,6 @@ mod tests {
             is_stuck: false,
         };
         assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
-        assert_eq!(shards(&[], 3).verdict(), Verdict::Unknown);
+        assert_eq!(shards(&[], 3, false).verdict(), Verdict::Unknown);
     }
 }

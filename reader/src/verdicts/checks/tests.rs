@@ -295,7 +295,7 @@ fn what_nobody_asked_for_is_not_late() {
     // The write through n2 is first tried at 55 s, and takes 2 s.
     (seldom[5].2, seldom[5].3) = (55, 57);
     let check = judge(&seldom);
-    assert_eq!((check.verdict(), check.facts["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
+    assert_eq!((check.verdict(), json!(check)["seconds"].as_f64()), (Verdict::Valid, Some(2.0)));
 
     // Leave out the last operation, which is the write through n2.
     let check = judge(&SERVED[..5]);
@@ -347,7 +347,7 @@ fn coverage_counts_only_what_bit() {
     assert_eq!(blunt.verdict(), Verdict::Unknown);
     assert_eq!(blunt.message, "no kill had an effect (pid was gone already)");
     let quiet = judge(&history(&SERVED[2..]), &[kill(5, Some(9), None)]);
-    assert_eq!(quiet.message, "no operation succeeded during a fault");
+    assert_eq!(quiet.doubts[1].text, "no operation succeeded during a fault");
     let dead = judge(&history(&SERVED[..2]), &[kill(5, Some(10), None)]);
     assert_eq!(dead.message, "no operation succeeded after the last heal");
 }
@@ -361,7 +361,7 @@ fn only_what_bit_counts_as_a_fault_that_was_survived() {
     let faults = [kill(5, Some(9), None), kill(11, Some(11), Some("pid was gone already"))];
     let (check, coverage) = coverage(&facts(&served, &faults, &[], &wanted));
     assert_eq!(coverage.ok_during_faults, 0, "{}", check.message);
-    assert_eq!(check.message, "no operation succeeded during a fault");
+    assert_eq!(check.doubts[1].text, "no operation succeeded during a fault");
 }
 
 #[test]
@@ -397,25 +397,6 @@ fn a_run_that_was_cut_short_is_not_covered() {
     unread.operations.last_mut().unwrap().key = Some("lost".into());
     let message = coverage(&facts(&unread, &[], &phases, &[])).0.message;
     assert!(message.starts_with("no node answered the final reads of some key"), "{message}");
-}
-
-#[test]
-fn that_no_leader_changed_is_told_only_where_somebody_says_who_leads() {
-    let history = history(&[]);
-    let requested = ["kill".to_owned()];
-    let warnings = |observations: &[Observation]| {
-        let (check, _) = coverage(&facts(&history, &[], observations, &requested));
-        check.warnings.iter().filter(|text| text.contains("no change of leader")).count()
-    };
-    let node = NodeId(1);
-    let role = Role::Leader;
-    let status =
-        Observed::Status { node, role, term: 1, leader: None, commit: 0, last: 0, counters: None };
-    assert_eq!(
-        (warnings(&[]), warnings(&[seen(1, status)])),
-        (0, 1),
-        "the warning needs a node that reports its role"
-    );
 }
 
 #[test]
@@ -456,14 +437,14 @@ fn changes_of_leader_are_counted_once() {
 fn faults_before_the_first_success_test_nothing() {
     let history = history(&[("write", 1, 11, 12, Kind::Ok), ("read", 1, 21, 22, Kind::Ok)]);
     let judge = |start| {
-        power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0).verdict()
+        power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0, false).verdict()
     };
     assert_eq!([judge(5), judge(15)], [Verdict::Unknown, Verdict::Valid]);
 }
 
 #[test]
 fn power_wants_every_function_to_succeed_once() {
-    let judge = |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), 0);
+    let judge = |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), 0, false);
     assert_eq!(judge(&SERVED).verdict(), Verdict::Valid);
     let failed = judge(&[("read", 1, 1, 2, Kind::Ok), ("write", 1, 1, 2, Kind::Info)]);
     assert_eq!(failed.verdict(), Verdict::Unknown);
@@ -482,12 +463,12 @@ fn a_system_without_compare_and_set_is_not_weak() {
         let index = u64::MAX;
         let time = Nanos(15 * SECOND);
         refused.outcome = Outcome::Fail { index, time, error: error.map(Into::into) };
-        power(&facts(&history, &[], &[], &[]), 0)
+        power(&facts(&history, &[], &[], &[]), 0, false)
     };
     let check = judge(Some("unsupported"));
     assert_eq!(check.verdict(), Verdict::Valid);
     assert!(check.message.ends_with("no cas here"), "{check:?}");
-    assert_eq!(check.facts["unsupported"], json!(["cas"]));
+    assert_eq!(json!(check)["unsupported"], json!(["cas"]));
     assert_eq!(judge(Some("overloaded")).verdict(), Verdict::Unknown);
     assert_eq!(judge(None).message, "no cas ever succeeded");
 }
@@ -504,7 +485,7 @@ fn an_answer_without_a_meaning_never_passes() {
         let last = history.operations.last_mut().unwrap();
         last.outcome = Outcome::Info { index: None, time: None, error: Some(code.into()) };
         let facts = Facts { own_clients, ..facts(&history, &[], &[], &[]) };
-        assert_eq!(power(&facts, 0).verdict(), expected, "{code}");
+        assert_eq!(power(&facts, 0, false).verdict(), expected, "{code}");
     }
 }
 
@@ -531,7 +512,7 @@ fn rounds_that_stop_early_are_no_pass() {
             Duration::from_secs(planned),
             Duration::from_secs(recovery_limit),
         );
-        assert_eq!(stall.map_or(Verdict::Valid, |part| part.verdict), expected);
+        assert_eq!(stall.map_or(Verdict::Valid, |_| Verdict::Unknown), expected);
     }
 }
 
@@ -549,7 +530,7 @@ fn a_node_must_answer_but_may_refuse() {
                 *error = Some(why.to_owned().into());
             }
         }
-        let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0);
+        let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0, false);
         (check.verdict() != Verdict::Valid).then_some(check.message)
     };
 

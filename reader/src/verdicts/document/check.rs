@@ -1,5 +1,6 @@
 //! The result of one check: what it found, and what it doubts. Its verdict follows from these.
 
+use super::doubt::short_hash;
 use super::publish::PublishedCheck;
 use super::{CheckName, Details, Doubt, Reason, Subject, UnknownKey, Violation, named_nodes};
 use crate::verdicts::failures::Finding;
@@ -104,7 +105,12 @@ impl Check {
     }
 
     /// Turns the findings into one doubt, because something else than the system may have caused them.
+    /// The doubt's id depends on theirs, so that an entry which lists it excuses no other failure.
     pub(crate) fn withdraw(&mut self, doubt: Doubt) {
+        let ids = BTreeSet::from_iter(self.findings.iter().map(Finding::id));
+        let id = format!("suspicious-{}", short_hash(&format!("{}{ids:?}", doubt.id)));
+        let doubt = if doubt.subject().is_none() { Doubt { id, ..doubt } } else { doubt };
+
         self.findings.clear();
         self.violations.clear();
         self.hints.clear();

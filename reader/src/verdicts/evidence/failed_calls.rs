@@ -112,7 +112,8 @@ mod tests {
         let warning = "2 calls of AppendEntries by peers failed in n1, n3 with UNKNOWN: no key 3";
         assert_eq!(check.warnings, [warning]);
         assert_eq!(
-            check.facts["failed_calls"][1]["count"], 1,
+            serde_json::json!(check)["failed_calls"][1]["count"],
+            1,
             "the call with UNAVAILABLE is counted, although it gives no warning"
         );
     }

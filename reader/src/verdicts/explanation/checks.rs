@@ -109,20 +109,23 @@ fn row(check: &Check) -> Check {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::{Doubt, Subject};
 
     fn checks(first: Verdict, reason: Option<Reason>) -> ShownChecks {
-        let mut coverage = Check::new("coverage", Verdict::Unknown, "too little was tested");
+        let untested = |name, text| Check::doubted(name, Doubt::untested(Subject::Work, text, ""));
+        let mut coverage = untested(CheckName::Coverage, "too little was tested");
         coverage.set_reason(reason);
-        coverage.warn_of_time("a longer run would help".to_owned());
         coverage.warnings.push("n1 was killed".to_owned());
         let checks = vec![
             Check::new("isolation", first, "not serializable: G1a; 2 appends seem lost"),
-            Check::new("recovery", Verdict::Unknown, "no write was tried"),
+            untested(CheckName::Recovery, "no write was tried"),
             coverage,
             Check::new("power", Verdict::Valid, "up to 3 open"),
         ];
         let stored = crate::verdicts::VerdictDocument::of("old", checks);
-        ShownChecks::new(&crate::verdicts::migrate::verdict(stored).checks)
+        ShownChecks::new(
+            &serde_json::from_value::<Vec<Check>>(serde_json::json!(stored.checks)).unwrap(),
+        )
     }
 
     #[test]
@@ -147,8 +150,8 @@ mod tests {
         {
             assert_eq!(
                 (shown.rows.len(), shown.all_warnings().count(), &shown.skipped),
-                // All four checks keep their rows, both warnings remain, and nothing is skipped.
-                (4, 2, &None)
+                // All four checks keep their rows, the warning remains, and nothing is skipped.
+                (4, 1, &None)
             );
         }
     }

@@ -60,7 +60,7 @@ mod tests {
         let mut check = Check::of(name, Verdict::Invalid, "").at_nodes(&[NodeId(1)]);
         let mut origin = Origin::default();
         let time = Nanos(30 * SECOND);
-        let failure = Finding { time: Some(time), ..check.failures().remove(0) };
+        let failure = Finding { time: Some(time), ..check.findings[0].clone() };
         let window = Window::of_failure(&failure, &check, &facts).unwrap();
         origin.name_faults(&check, window, time, &facts, &[]);
         origin.store(&mut check);

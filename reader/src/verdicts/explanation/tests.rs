@@ -567,7 +567,7 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
         let observations = &Vec::from_iter(seen.into_iter().map(|what| Observation { time, what }));
         let facts = Facts { injections, observations, ..Facts::of(&input.history) };
         let mut origin = Origin::default();
-        let mut failure = check.failures().remove(0);
+        let mut failure = check.findings[0].clone();
         failure.time = Some(Nanos(600_000_000));
         let window = Window::of_failure(&failure, &check, &facts).unwrap();
         origin.name_faults(&check, window, Nanos(600_000_000), &facts, &[]);

@@ -2,7 +2,7 @@
 
 use super::TrialOutcome::{Failed, Passed, Untested};
 use super::*;
-use crate::verdicts::failures::{Signature, UNTESTED_KINDS};
+use crate::verdicts::failures::Signature;
 use crate::verdicts::{Check, RaftRule, Verdict, VerdictDocument};
 
 /// Parses a kind, and its error after a colon. It may end in `+` if the cluster had all resting keys, in `!` if it came before all others,
@@ -78,8 +78,9 @@ fn a_run_fails_passes_or_does_not_test() {
     ] {
         let checks = ["linearizable", "crashes", "recovery", "coverage", "power"].map(|name| {
             let verdict = if lacks.contains(name) { Verdict::Unknown } else { Verdict::Valid };
-            Check::new(name, verdict, "")
-                .with(UNTESTED_KINDS, vec![FailureKind::Raft(RaftRule::KeptTail)])
+            let mut check = Check::new(name, verdict, "");
+            check.details.untested_kinds = vec![FailureKind::Raft(RaftRule::KeptTail)];
+            check
         });
         let mut document = VerdictDocument::of("run", checks.to_vec());
         let kills = document.coverage.faults.entry("kill".into()).or_default();

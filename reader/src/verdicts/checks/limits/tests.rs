@@ -1,7 +1,9 @@
 //! Tests which results each limit makes unknown.
 
 use super::*;
+use crate::verdicts::Verdict;
 use crate::verdicts::evidence::FurtherRecords;
+use crate::verdicts::failures::Finding;
 use history::{Header, History, Order};
 use records::limits::LimitNote;
 
@@ -52,6 +54,9 @@ fn a_limit_excuses_only_later_failures_that_it_can_cause() {
     for (note, line, expected) in [
         // A full disk can cause anything, on any node.
         (disk(Limitation::NoSpace, 2, 4), "", [true, true]),
+        // So can a kill for lack of memory, but only afterwards.
+        (Some(note(Limit::OutOfMemory, 1, 4)), "SIGKILL", [true, true]),
+        (None, "SIGKILL", [false, false]),
         // An unsupported call explains only a later crash of the same node.
         (disk(Limitation::Ioctl, 1, 4), "", [true, false]),
         (disk(Limitation::Ioctl, 1, 9), "", [false, false]),
@@ -94,10 +99,11 @@ fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
     ] {
         let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
         let further = &FurtherRecords { limits: vec![note.clone()], ..Default::default() };
-        let pass = Check::new("coverage", Verdict::Valid, "").figure("durability", "power-loss");
+        let mut pass = Check::new("coverage", Verdict::Valid, "");
+        pass.details.durability = Some(Durability::PowerLoss);
         let check = qualify(pass, &Evidence { further, ..Evidence::of(facts) });
         assert_eq!(check.verdict(), verdict, "{note:?} {class}");
-        assert_eq!(check.facts["durability"], durability, "{note:?} {class}");
+        assert_eq!(serde_json::json!(check)["durability"], durability, "{note:?} {class}");
     }
 }
 
@@ -193,4 +199,16 @@ fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
             "only the crash can be excused, and never the wrong answer"
         );
     }
+}
+
+#[test]
+fn the_doubt_that_replaces_findings_tells_them_apart() {
+    let id = |lines: &[&str]| {
+        let mut check = Check::passed(CheckName::Crashes, "");
+        check.set_findings(lines.iter().map(|line| Finding::of_output(&[(*line).to_owned()])));
+        check.withdraw(Doubt::suspicious("the disk was full", ""));
+        check.doubts.remove(0).id
+    };
+    assert_eq!(id(&["no space"]), id(&["no space", "no space"]));
+    assert_ne!(id(&["no space"]), id(&["no space", "bad index"]));
 }

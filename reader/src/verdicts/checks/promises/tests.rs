@@ -44,7 +44,10 @@ fn judged(lines: &[Value]) -> Vec<Check> {
         observations: &[Phase::FinalReads, Phase::Stop].map(enters),
         ..Facts::of(&history)
     };
-    checks(&statements, &facts).into_iter().chain([coverage(&statements, &facts).0]).collect()
+    checks(&statements, &facts)
+        .into_iter()
+        .chain([coverage(&statements, &facts, Vec::new(), false)])
+        .collect()
 }
 
 #[test]
@@ -128,14 +131,15 @@ fn only_a_check_that_fails_accuses_the_system() {
 #[test]
 fn programs_must_meet_a_fault_and_be_able_to_fail() {
     let covered = |lines: &[Value]| judged(lines).pop().unwrap();
-    assert_eq!(covered(&[program(6, "serial_driver", "passed")]).verdict(), Verdict::Valid);
+    let unjudged = covered(&[program(6, "serial_driver", "passed")]);
+    assert_eq!(unjudged.doubts[0].id, "untested-work", "a driver alone judges no answer");
     assert_eq!(
         covered(&[program(2, "serial_driver", "passed")]).message,
         "no program ran during a fault"
     );
     let endless = program(6, "serial_driver", "stopped");
     let idle = covered(&[endless.clone(), assertion(1, "sometimes", "a", Some(true))]);
-    assert!(idle.message.ends_with("nothing could fail"), "{idle:?}");
+    assert!(idle.message.ends_with("no answer was judged"), "{idle:?}");
     assert_eq!(
         covered(&[endless, assertion(1, "always", "a", Some(true))]).verdict(),
         Verdict::Valid

@@ -254,11 +254,11 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_not_compared_is_named_in_a_warning() {
+    fn a_node_that_was_not_compared_is_a_doubt() {
         let nodes = vec![replica(1, 9, "7"), replica(2, 9, "7"), silent(3)];
         let check = judged(nodes).unwrap();
-        assert_eq!(check.verdict(), Verdict::Valid);
-        assert!(check.warnings[0].ends_with("n3: no answer in 3 s"), "{check:?}");
+        assert_eq!(check.verdict(), Verdict::Unknown);
+        assert!(check.doubts[0].text.ends_with("n3: no answer in 3 s"), "{check:?}");
         assert_eq!(
             judged(vec![replica(1, 9, "7"), silent(2)]).unwrap().verdict(),
             Verdict::Unknown

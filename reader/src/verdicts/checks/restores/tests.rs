@@ -142,7 +142,7 @@ fn a_true_state_is_never_accused() {
             (0..).zip(&states).map(|(n, keys)| restored(n + 1, keys, n, n)).collect();
         let check = judge(&history, &backups);
         assert_eq!(check.verdict(), Verdict::Valid, "{workload} {seed}: {}", check.message);
-        assert_eq!(check.facts["compared"], states.len());
+        assert_eq!(serde_json::json!(check)["compared"], states.len());
     }
 }
 

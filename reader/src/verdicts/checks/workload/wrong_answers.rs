@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(check.message, expected);
         let check = judge(&["protocol: a value"; 30], true, Verdict::Unknown);
         assert!(check.message.ends_with(": a value, and 29 more"), "{}", check.message);
-        assert_eq!(check.facts["wrong_answers"].as_array().unwrap().len(), LISTED);
+        assert_eq!(json!(check)["wrong_answers"].as_array().unwrap().len(), LISTED);
         let check = judge(&["protocol: a value"], true, Verdict::Invalid);
         assert!(check.message.starts_with("as before; n2 gave"), "{}", check.message);
     }

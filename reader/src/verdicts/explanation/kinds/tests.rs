@@ -2,7 +2,7 @@
 
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use history::Nanos;
-use records::{Observation, Observed};
+use records::{LateSending, Observation, Observed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -106,7 +106,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
 
 /// Returns the kinds of the failures. `asked` has the inquiries, each with its steps and whether it is final. The kinds
 /// to which a failure may belong follow it, each after a `|`.
-fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
+fn kinds(history: &str, asked: &[(Range<u64>, bool)], late: Vec<LateSending>) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, history).unwrap();
     let options = CheckOptions::default();
@@ -123,6 +123,10 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)]) -> String {
     for (steps, is_final) in asked {
         let what = Observed::Asked { from: Nanos(steps.start * STEP_NANOS), is_final: *is_final };
         input.observations.push(Observation { time: Nanos(steps.end * STEP_NANOS - 1), what });
+    }
+    if !late.is_empty() {
+        let what = Observed::Repeats { counts: Default::default(), late };
+        input.observations.push(Observation { time: Nanos(u64::MAX), what });
     }
 
     let found = judge(&input, &options).unwrap().0.failures;
@@ -156,8 +160,8 @@ fn each_bug_gives_its_own_kind_and_no_other() {
         (&["counter"], &[AppliesTwice], "applied-twice"),
     ] {
         for workload in workloads {
-            let found =
-                (0..seeds).map(|seed| (seed, kinds(&history(workload, bugs, seed), &asked)));
+            let found = (0..seeds)
+                .map(|seed| (seed, kinds(&history(workload, bugs, seed), &asked, Vec::new())));
             let unexpected = found.filter(|(_, found)| found != expected);
             wrong.extend(
                 unexpected
@@ -175,11 +179,13 @@ fn kinds_of_script(script: &str) -> String {
     kinds_in("kv", script)
 }
 
-/// Like [`kinds_of_script`], for any workload. A `!` after the value makes the operation fail.
+/// Like [`kinds_of_script`], for any workload. A `!` after the value makes the operation fail. A last word
+/// `+N` says that the harness sent the request again, just after the Nth later operation.
 fn kinds_in(workload: &str, script: &str) -> String {
     const GAP: u64 = 30;
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
+    let mut late = Vec::new();
     for (number, operation) in (0_u64..).zip(script.split("; ")) {
         let step = STEPS + number * GAP;
         if operation.starts_with(['(', '{']) {
@@ -190,6 +196,10 @@ fn kinds_in(workload: &str, script: &str) -> String {
         }
 
         let words = Vec::from_iter(operation.trim_matches(['(', ')', '{', '}']).split(' '));
+        if let Some(later) = words.get(3) {
+            let delay = (later.parse::<u64>().unwrap() * GAP + GAP / 2) * STEP_NANOS;
+            late.push(LateSending { invoked: Nanos(step * STEP_NANOS), after: [Nanos(delay); 2] });
+        }
         let (f, key) = words[1].split_once('@').unwrap_or((words[1], "k"));
         let value: Value = serde_json::from_str(words[2].trim_end_matches(['?', '!'])).unwrap();
         let outcome = match words[2].chars().last() {
@@ -203,7 +213,7 @@ fn kinds_in(workload: &str, script: &str) -> String {
             text += &format!("{event}\n");
         }
     }
-    kinds(&text, &asked)
+    kinds(&text, &asked, late)
 }
 
 #[test]
@@ -377,5 +387,18 @@ fn an_overtaken_message_may_belong_to_a_loss_only_if_it_never_came_out() {
     {
         let script = format!("n1 enqueue 1; n1 enqueue 2; n1 dequeue 2{last}");
         assert_eq!(kinds_in("queue", &script), expected, "{script}");
+    }
+}
+
+#[test]
+fn a_value_that_returns_after_its_repeat_was_applied_twice() {
+    for (repeat, expected, why) in [
+        (" +1", "applied-twice", "the repeat came between the overwrite and the read"),
+        (" +0", "lost-write", "the repeat came before the overwrite"),
+        (" +3", "lost-write", "the repeat came after the reads"),
+        ("", "lost-write", "nothing was sent again"),
+    ] {
+        let script = format!("n1 write 1{repeat}; n1 write 2; {{n1 read 1; n2 read 1}}");
+        assert_eq!(kinds_of_script(&script), expected, "{why}");
     }
 }

@@ -1,6 +1,7 @@
 //! Conventions are no violations, a guess gives no failure, and a rule without messages says what it lacks.
 
 use super::*;
+use crate::verdicts::Verdict;
 
 /// Three nodes have stood, and the candidacies and commits of three terms have matched the appends.
 const SEASONED: &str = "1>2 vote 1 0@0 yes; 1>3 vote 1 0@0 yes; 1>2 append 1 0@0 [1a] 0 yes;
@@ -103,6 +104,14 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
             "raft.AppendEntries",
         ),
         (
+            "only a leader sends appends",
+            format!(
+                "{SEASONED}; wait; 1>2 append 4 5@4 [4f] 5 -; 1>2 append 5 6@4 [] 5 -; 2>3 vote 5 5@4 yes; 2>3 append 5 5@4 [] 5 yes"
+            ),
+            confirming(&[RaftField::AppendEntries]),
+            "raft.confirm",
+        ),
+        (
             "no other method carries votes",
             format!("{SEASONED}; other 1 2; 2>3 append 5 5@4 [] 5 yes"),
             confirming(&[RaftField::RequestVote]),
@@ -111,7 +120,7 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
     ] {
         let check = judge(&script);
         assert_eq!(check.verdict(), Verdict::Unknown, "{guess}: {}", check.message);
-        assert!(check.hints[0].contains(key), "{guess}: {:?}", check.hints);
+        assert!(check.remedies()[0].contains(key), "{guess}: {:?}", check.remedies());
         assert_eq!(judge_with(confirmation, &script).verdict(), Verdict::Invalid, "{guess}");
     }
 }
@@ -131,13 +140,8 @@ fn a_violation_needs_no_key_once_messages_have_shown_what_the_fields_mean() {
             "wait; 1>2 append 4 5@4 [4f] 5 -; 1>2 vote 5 6@4 yes; 1>2 append 5 5@4 [4f] 5 yes; 1>2 append 5 6@4 [] 6 -",
             "raft-commit-of-old-term",
         ),
-        (
-            "a second leader refutes that the first had no other voter",
-            "wait; 1>2 append 4 5@4 [4f] 5 -; 1>2 append 5 6@4 [] 5 -; 2>3 vote 5 5@4 yes; 2>3 append 5 5@4 [] 5 yes",
-            "raft-unelected-leader",
-        ),
     ] {
-        let failures = judge(&format!("{SEASONED}; {calls}")).failures();
+        let failures = judge(&format!("{SEASONED}; {calls}")).findings;
         let kinds =
             Vec::from_iter(failures.iter().map(|failure| failure.signature.kind.to_string()));
         assert_eq!(kinds, [kind], "{mistake}");
@@ -164,7 +168,7 @@ fn a_guessed_name_makes_only_the_rules_that_read_it_unknown() {
         judge_with(reading.clone(), &format!("{SEASONED}; 2>1 vote 5 5@4 yes; 3>1 vote 5 5@4 yes"));
     assert_eq!(check.verdict(), Verdict::Unknown, "a double vote needs voteGranted");
     assert_eq!(check.hints, ["`ok` was taken for voteGranted"]);
-    let untested = check.get(UNTESTED_KINDS).unwrap();
+    let untested = &check.details.untested_kinds;
     assert!(
         untested.contains(&FailureKind::Raft(RaftRule::DoubleVote)),
         "a suspicion is no pass for `retest`"
@@ -203,7 +207,7 @@ fn a_witness_is_not_held_to_the_entries_that_it_gets() {
     assert_eq!(judge(&script).verdict(), Verdict::Invalid, "n3 votes for an outdated log");
 
     let reading = RaftReading { witnesses: vec![NodeId(3)], ..confirming(&[RaftField::Command]) };
-    let kinds = judge_with(reading, &script).failures();
+    let kinds = judge_with(reading, &script).findings;
     assert!(
         kinds
             .iter()
@@ -220,7 +224,7 @@ fn a_rule_without_messages_names_what_would_add_it() {
         RaftReading { fields: [(RaftField::Index, missing)].into(), ..RaftReading::default() };
     let check = judge_with(reading, SEASONED);
     assert!(check.message.starts_with("10 of 11 rules were judged"), "{}", check.message);
-    assert_eq!(check.get(UNJUDGED).unwrap(), ["raft-misplaced-entry: `Entry` has no index"]);
+    assert_eq!(check.details.unjudged, ["raft-misplaced-entry: `Entry` has no index"]);
     assert_eq!(check.warnings, [""; 0], "a field that the system lacks is no event of the run");
 
     for (gap, script, remedy) in [
@@ -240,7 +244,7 @@ fn a_rule_without_messages_names_what_would_add_it() {
             "`leaderCommit` was empty in every message",
         ),
     ] {
-        let unjudged = judge(script).get(UNJUDGED).unwrap();
+        let unjudged = judge(script).details.unjudged;
         assert!(unjudged.iter().any(|line| line.contains(remedy)), "{gap}: {unjudged:?}");
     }
 }

@@ -10,6 +10,7 @@
 mod guesses;
 
 use super::*;
+use crate::verdicts::Verdict;
 use faults::message::calls::{
     CallEvent, CallRecord, FieldSource, Position, RaftAnswer, RaftCall, RaftField, RaftReading,
     RaftRequest, SentEntry, StatedVoters,
@@ -117,12 +118,20 @@ fn confirming(fields: &[RaftField]) -> RaftReading {
 /// Returns the kind and the headline of each failure, after [`START`] and these calls. The system file confirms the fields, so
 /// that short scripts need not show what they mean.
 fn failures(script: &str) -> Vec<String> {
-    use RaftField::{Command, Index, LastLogIndex, LastLogTerm, LeaderCommit, Term};
+    use RaftField::{AppendEntries, Command, Index, LastLogIndex, LastLogTerm, LeaderCommit, Term};
     let reading = RaftReading {
         voters: Some(StatedVoters::Named(vec![NodeId(1), NodeId(2), NodeId(3)])),
-        ..confirming(&[Term, LastLogIndex, LastLogTerm, LeaderCommit, Index, Command])
+        ..confirming(&[
+            Term,
+            LastLogIndex,
+            LastLogTerm,
+            LeaderCommit,
+            Index,
+            Command,
+            AppendEntries,
+        ])
     };
-    let failures = judge_with(reading, &format!("{START}; {script}")).failures();
+    let failures = judge_with(reading, &format!("{START}; {script}")).findings;
     let describe = |failure: &Finding| format!("{}: {}", failure.signature.kind, failure.headline);
     failures.iter().map(describe).collect()
 }
@@ -277,7 +286,7 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
     assert_eq!(check.verdict(), Verdict::Valid);
     let start = "some rules of Raft were not judged from 0.1 s, when a message could not be read: raft-unelected-leader, ";
     assert!(check.warnings[0].starts_with(start), "{:?}", check.warnings);
-    let untested = check.get(UNTESTED_KINDS).unwrap();
+    let untested = &check.details.untested_kinds;
     let is_untested = |rule: RaftRule| untested.contains(&FailureKind::Raft(rule));
     assert!(is_untested(RaftRule::UnelectedLeader) && !is_untested(RaftRule::DoubleVote));
 }
@@ -292,7 +301,7 @@ fn a_run_without_readable_messages_is_unknown() {
 #[test]
 fn a_proof_has_its_messages_and_the_restart_between_them() {
     let check = judge("2>1 vote 7 0@0 yes; exit 1; 3>1 vote 7 4@2 yes");
-    let steps = &check.get(PROOFS).unwrap()[0].steps;
+    let steps = &check.details.proofs[0].steps;
     let expected = [
         "n1 → n2: grants RequestVote(term 7, last entry 0)",
         "n1 restarts",

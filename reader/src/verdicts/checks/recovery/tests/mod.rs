@@ -261,7 +261,7 @@ fn the_first_delay_hides_no_later_one() {
     let end = ShardEvent::End { unfinished: Some("no leader".to_owned()), is_stuck: true };
     let check = two_faults().with(10..50, "write a fail busy").line(70, end).check();
     assert_eq!(check.code(), Some("not-served"));
-    assert_eq!(check.facts["other_failures"], json!(["stuck-shard"]));
+    assert_eq!(json!(check)["other_failures"], json!(["stuck-shard"]));
 }
 
 #[test]
@@ -415,8 +415,8 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
     let hints = |run: Run| {
         run.judge(|facts| {
             let mut checks = [run.check(), coverage(facts).0];
-            drop_useless_time(&mut checks, facts, false);
-            checks[1].hints.len()
+            drop_useless_time(&mut checks, facts);
+            checks[1].remedies().iter().filter(|remedy| remedy.contains("`--time`")).count()
         })
     };
 
@@ -432,9 +432,9 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
 #[test]
 fn more_time_is_not_advised_for_a_system_that_does_not_start() {
     Run::new().seen(0, Observed::Phase { phase: Phase::Deploy }).judge(|facts| {
-        let mut checks = [power(facts, 0)];
+        let mut checks = [power(facts, 0, false)];
         assert!(format!("{checks:?}").contains("--time"), "{checks:?}");
-        drop_useless_time(&mut checks, facts, false);
+        drop_useless_time(&mut checks, facts);
         assert!(!format!("{checks:?}").contains("--time"), "{checks:?}");
     });
 }
@@ -524,7 +524,7 @@ fn functions_that_do_little_without_a_fault_get_a_warning() {
         // 19 later calls are one too few.
         (refused(5..29), "later calls", false),
     ] {
-        let warnings = run.judge(|facts| power(facts, 0)).warnings.join("\n");
+        let warnings = run.judge(|facts| power(facts, 0, false)).warnings.join("\n");
         assert_eq!(warnings.contains(warning), is_expected, "{warnings}");
     }
 }
@@ -535,13 +535,15 @@ fn changes_before_the_work_do_not_make_up_for_refusals_in_it() {
     effects.reads = &["read"];
     effects.unchanged.extend(2..100);
     let run = Run { effects: Some(effects), injections: Vec::new(), ..Run::new() };
-    let check = run.seen(2, Observed::Phase { phase: Phase::Work }).judge(|facts| power(facts, 0));
+    let check =
+        run.seen(2, Observed::Phase { phase: Phase::Work }).judge(|facts| power(facts, 0, false));
     assert_eq!(check.message, "no operation changed the state while clients worked");
 }
 
 /// Returns the verdict and the title of each failure.
 fn stalls(run: &Run) -> Vec<String> {
-    let failures = run.check().failures();
+    let check = run.check();
+    let failures = check.failures();
     failures.iter().map(|failure| format!("{}: {}", failure.verdict, failure.title)).collect()
 }
 
@@ -564,7 +566,7 @@ fn a_stall_is_told_by_what_still_works() {
 fn without_a_claim_only_a_stall_that_never_ends_is_a_failure() {
     let run = Run { is_claimed: false, ..without_writes() };
     assert_eq!(stalls(&run), ["unknown: the cluster stopped serving"]);
-    assert!(run.check().hints[0].contains("`recovery_limit`"));
+    assert!(run.check().remedies()[0].contains("`recovery_limit`"));
     assert!(stalls(&run.with(30..31, "write a ok")).is_empty());
 }
 
