@@ -450,18 +450,27 @@ async fn conclude(
     run.load.final_reads(run).await?;
     programs.check(run).await;
     run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
-    record_final_digests(run).await;
+    let lagging = record_final_digests(run, &Vec::from_iter(&run.observer.kinds), true).await;
     if run.load.has_history() {
         replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
     }
     formation::record_outsiders(run).await;
+    // A node may have caught up during these waits. To leave it uncompared would be a doubt.
+    record_final_digests(run, &lagging, false).await;
     run.deployment.await_restarted_services().await;
     run.check_files()
 }
 
-/// Records the digests of the live nodes, for each kind of node that has at least two to compare.
-async fn record_final_digests(run: &RunContext<'_>) {
-    for kind in &run.observer.kinds {
+/// Records the digests of the live nodes, for each of the `kinds` that has at least two to compare.
+///
+/// With `may_postpone`, it leaves out and returns the kinds in which a node lags that need not have caught up yet.
+async fn record_final_digests<'a>(
+    run: &RunContext<'_>,
+    kinds: &[&'a observer::KindView],
+    may_postpone: bool,
+) -> Vec<&'a observer::KindView> {
+    let mut postponed = Vec::new();
+    for &kind in kinds {
         let mut live = run.deployment.live();
         live.retain(|node| kind.nodes.contains(node));
         if live.len() < 2 {
@@ -475,8 +484,13 @@ async fn record_final_digests(run: &RunContext<'_>) {
         // A system file does not promise that followers catch up in the absence of writes.
         let is_late = if run.plan.has_client_program() { None } else { Some(is_late) };
         let observed = replicas::observe(&nodes, &live, is_late).await;
-        observed.into_iter().for_each(|observation| run.journal.record(observation));
+        if may_postpone && is_late.is_none() && replicas::only_lags(&observed) {
+            postponed.push(kind);
+        } else {
+            observed.into_iter().for_each(|observation| run.journal.record(observation));
+        }
     }
+    postponed
 }
 
 /// Warns of the faults that were not healed. `played` is `None` if healing did not end in time.

@@ -176,6 +176,19 @@ pub(super) async fn observe(
     }
 }
 
+/// Returns whether the nodes are at several indexes, and those at the same index agree.
+pub(super) fn only_lags(observed: &[Observed]) -> bool {
+    let mut first_digests = BTreeMap::new();
+    for observation in observed {
+        if let Observed::Replica { index, digests, .. } = observation
+            && *first_digests.entry(index).or_insert(digests) != digests
+        {
+            return false;
+        }
+    }
+    first_digests.len() > 1
+}
+
 /// Returns an observation for each node that has answered with an index below `target`.
 fn nodes_behind(answers: &BTreeMap<NodeId, DigestAnswer>, target: u64) -> Vec<Observed> {
     states(answers)
