@@ -524,7 +524,7 @@ mod tests {
             }
 
             let mut check = Check::new("crashes", verdict, "");
-            check.set_findings([crash("sought")]);
+            check.set_findings((verdict == Verdict::Invalid).then(|| crash("sought")));
             let checks = vec![check, Check::new("coverage", Verdict::Valid, "")];
             series.add(
                 &plan,

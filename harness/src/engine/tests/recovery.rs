@@ -199,6 +199,12 @@ fn warns(run: &SimulatedRun, words: &str) -> bool {
     run.check("recovery").warnings.iter().any(|warning| warning.contains(words))
 }
 
+/// Returns whether the check `recovery` has a doubt with these words in its text or its remedy.
+fn doubts(run: &SimulatedRun, words: &str) -> bool {
+    let mut doubts = run.check("recovery").doubts.iter();
+    doubts.any(|doubt| doubt.text.contains(words) || doubt.remedy.contains(words))
+}
+
 fn has_seen_failover(run: &SimulatedRun) -> bool {
     run.published("recovery")["failover_seen"] == true
 }
@@ -262,20 +268,22 @@ fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
     let one_way = fault_of_n1(2, 9, "fault = 'partition'\nshape = 'one-way-in'");
     let two_nodes = format!("{LIMIT}survives = 1");
     let fixed_leader = format!("{LIMIT}failover = 'none'");
-    for (keys, schedule, nodes, warning, why) in [
+    for (keys, schedule, nodes, doubt, why) in [
         ("probe = 'x'", long(), 3, Some("no failover happened"), "there is no limit"),
         (LIMIT, fault_of_n1(2, 4, PARTITION), 3, Some("no failover happened"), "it was brief"),
         (LIMIT, brief_pause + &fault_of_n1(3, 9, PARTITION), 3, Some("last heal"), "not yet whole"),
-        (&fixed_leader, long(), 3, Some("`survives` is unproven"), "no node claims to take over"),
-        (LIMIT, overlap, 3, None, "a second fault began"),
+        (&fixed_leader, long(), 3, None, "no node claims to take over"),
+        (LIMIT, overlap, 3, Some("for 2.0 s"), "only the time before the second fault counts"),
         (LIMIT, one_way, 3, None, "the others still hear the leader"),
         (&two_nodes, long(), 2, None, "one of two nodes is no minority"),
     ] {
         let flags = format!("--time 14s --nodes {nodes}");
         let run = without_failover(keys).schedule(&schedule).run(&flags);
         let check = run.check("recovery");
-        assert_eq!(check.verdict(), Verdict::Valid, "{why}: {check:?}");
-        assert!(warning.is_none_or(|words| warns(&run, words)), "{why}: {check:?}");
+        let verdict = if doubt.is_some() { Verdict::Unknown } else { Verdict::Valid };
+        assert_eq!(check.verdict(), verdict, "{why}: {check:?}");
+        assert!(doubt.is_none_or(|words| doubts(&run, words)), "{why}: {check:?}");
+        assert_eq!(warns(&run, "`survives` is unproven"), keys == fixed_leader, "{why}: {check:?}");
     }
 }
 
@@ -304,11 +312,10 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
         (Simulation::of_file(LIMIT), &[(4, 1)], false, "the others serve"),
         (Simulation::of_file(LIMIT), &[(4, 1), (4, 2)], false, "a majority has crashed"),
         (Simulation::of_file(LIMIT), &[(4, 1), (7, 2)], false, "the first node is still down"),
-        (without_failover("probe = 'x'"), &[(4, 1)], false, "there is no limit"),
+        (without_failover("probe = 'x'"), &[(4, 1)], true, "a doubt needs no limit"),
     ] {
         let run = after_crashes(system, crashes);
-        let check = run.published("recovery");
-        assert_eq!(check.get("silent_after_crash").is_some(), is_noted, "{why}");
+        assert_eq!(doubts(&run, "has succeeded since a crash"), is_noted, "{why}");
 
         let failures = &run.verdict().failures;
         assert!(failures.iter().all(|failure| failure.id().starts_with("crash-")), "{why}");
@@ -405,7 +412,7 @@ fn a_failover_without_one_node_does_not_excuse_a_silence_without_two() {
 
     for keys in [keys, LIMIT] {
         let drawn = needing_four(keys).run("--faults all,-crash --nodes 5 --time 15s");
-        assert!(warns(&drawn.expect(Exit::Valid), "no failover happened"), "{keys}");
+        assert!(doubts(&drawn.expect(Exit::Unknown), "no failover happened"), "{keys}");
     }
 }
 
@@ -444,7 +451,8 @@ fn a_silence_beyond_the_limit_never_passes_without_a_failover() {
 fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
     let run =
         without_failover("recovery_limit = '60s'\nprobe = 'x'").run("--faults all --time 20s");
-    assert!(warns(&run, "no failover happened") && warns(&run, "`--time "));
+    let run = run.expect(Exit::Unknown);
+    assert!(doubts(&run, "no failover happened") && doubts(&run, "`--time "));
     assert!(!has_seen_failover(&run));
     assert_eq!(run.published("recovery")["untested_kinds"][0], "no-failover");
 }
@@ -475,7 +483,12 @@ fn the_limit_holds_from_the_first_successful_write() {
 fn a_leader_that_serves_alone_does_not_prove_a_failover() {
     for (keys, verdict, words, why) in [
         (LIMIT, Verdict::Unknown, "only n1 acknowledged writes", "the others missed the limit"),
-        ("probe = 'x'", Verdict::Valid, "no failover was seen", "there is no limit"),
+        (
+            "probe = 'x'",
+            Verdict::Valid,
+            "the other nodes acknowledged no write",
+            "there is no limit",
+        ),
     ] {
         let system = without_failover(keys).replying(|call| match call.operation {
             _ if !call.has_absent_node => Reply::Serve,
@@ -486,6 +499,7 @@ fn a_leader_that_serves_alone_does_not_prove_a_failover() {
 
         let check = run.check("recovery");
         assert_eq!(check.verdict(), verdict, "{why}: {check:?}");
-        assert!(check.message.contains(words) || warns(&run, words), "{why}: {check:?}");
+        let unjudged = run.published("recovery")["unjudged"].to_string();
+        assert!(check.message.contains(words) || unjudged.contains(words), "{why}: {check:?}");
     }
 }

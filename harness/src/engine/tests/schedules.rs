@@ -24,11 +24,8 @@ fn a_schedule_repeats_on_the_node_that_it_names() {
 #[test]
 fn a_system_without_leaders_becomes_healthy_too() {
     let run = Simulation::of_file("").schedule(&repeating("kill")).run("--time 8s --clients 2");
-    let warnings = &run.check("coverage").warnings;
-    assert!(
-        warnings.iter().any(|warning| warning.starts_with("no kill hit n1 or n3")),
-        "{warnings:?}"
-    );
+    let receipts = run.expect(Exit::Valid).lines("faults.jsonl");
+    assert!(receipts.iter().any(|receipt| receipt["fault"] == "kill"), "{receipts:?}");
 }
 
 /// Returns a system that refuses writes for its first three seconds.

@@ -3,7 +3,8 @@
 //!
 //! A combination has a planted bug, perhaps a second one, an edit of the code, and a rate that is kept or lowered. `store`
 //! plants the bugs and knows which of them acted, `laboratory` plays the runs, and `nights` and `retests` judge
-//! them. `CROSSINGS=1000` draws more combinations, and `CROSSING_SEED` draws others.
+//! them. `CROSSINGS=1000` draws more combinations, and `CROSSING_SEED` draws others. `--nocapture` shows the counts,
+//! and why a night without a new bug was not green.
 
 mod laboratory;
 mod nights;
@@ -18,7 +19,7 @@ use store::{Bug, Code, Edit};
 
 /// How many combinations an ordinary test run draws.
 const DRAWN: u64 = 4;
-const DEFAULT_SEED: u64 = 1;
+const DEFAULT_SEED: u64 = 20;
 
 /// Returns the combinations that every test run tries, each with its outcome and the rule that it needs.
 fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
@@ -52,6 +53,24 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
             Red,
             "a loss explains no return",
         ),
+        (
+            Night,
+            CrashesAfterRestart,
+            Some(SurvivesPanic),
+            Comment,
+            Red,
+            "a listed crash excuses no doubt",
+        ),
+        (
+            Night,
+            ReadsWhileCutOff,
+            Some(SurvivesPanic),
+            Comment,
+            Red,
+            "a listed stale read excuses no doubt",
+        ),
+        (Night, SurvivesPanic, None, Comment, Red, "a doubt alone keeps a night from passing"),
+        (Night, SurvivesPanic, None, FixOfAll, RightlyGreen, "the doubt ends with its bug"),
         (Night, CrashesAfterRestart, None, Comment, RightlyGreen, "a listed bug is accepted"),
         (
             RetestOfRun,
@@ -127,7 +146,10 @@ struct Combination {
 enum Outcome {
     /// The first bug caused no failure, so there was nothing to list or to retest.
     NotFound,
+    /// The night is not green, and a bug has acted that the plan does not list in this form.
     Red,
+    /// The night is not green, although only the listed bug has acted.
+    RedWithoutNewBug,
     RightlyGreen,
     FalselyGreen,
     NotFixed,
@@ -146,9 +168,9 @@ impl Combination {
             choices[random.below(choices.len() as u64) as usize]
         }
 
-        let first = pick(&Bug::ALL, random);
-        let others =
-            Vec::from_iter(Bug::ALL.into_iter().filter(|other| first.differs_from(*other)));
+        let first = pick(&Bug::FAILING, random);
+        let all = Bug::FAILING.into_iter().chain([Bug::SurvivesPanic]);
+        let others = Vec::from_iter(all.filter(|other| first.differs_from(*other)));
         let second = random.chance(70).then(|| pick(&others, random));
         let command = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
         let combination = Self::new(command, first, second, pick(&Edit::ALL, random));

@@ -1,4 +1,4 @@
-//! A first night finds the first bug, and the plan lists it. The next night tests the edited code with both bugs.
+//! A first night finds the first bug, and the plan lists it as proposed. The next night tests the edited code with both bugs.
 
 use super::laboratory::{Experiment, Laboratory};
 use super::store::{Bug, Code};
@@ -8,10 +8,10 @@ use crate::batch::RunCommand;
 use crate::nights::journal::{FORMAT, NightHeader, NightJournal};
 use crate::nights::plan::RunId;
 use crate::nights::record::RunRecord;
-use crate::nights::{overview, plan_file};
+use crate::nights::{overview, plan_file, proposed_entries};
 use reader::verdicts::Verdict;
 use records::values::seed::Seed;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 const FIRST_SEEDS: [u64; 2] = [1, 2];
@@ -19,40 +19,58 @@ const NEXT_SEEDS: [u64; 2] = [3, 4];
 /// A few wrong values can be legal by chance, or be overwritten before any client sees them.
 const WRONG_VALUES: u32 = 4;
 
+#[allow(clippy::print_stdout, reason = "`--nocapture` shows the reasons")]
 pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
     let first = combination.first;
     let code = Code::new([first], combination.is_slow);
     let first_night = FIRST_SEEDS.map(|seed| laboratory.run(&code, seed));
-    let found = first_night.iter().flat_map(|experiment| &experiment.run.verdict().failures);
-    let listed =
-        BTreeSet::from_iter(found.filter(|one| first.is_known_by(one)).map(|one| one.id()));
-    if listed.is_empty() {
+    let proposed = proposed_entries(&journal(&first_night, "", laboratory));
+    let own = proposed.into_iter().filter(|(kind, _)| kind == first.kind());
+    let known = String::from_iter(own.map(|(_, entries)| entries));
+    if known.is_empty() && first != Bug::SurvivesPanic {
         return Outcome::NotFound;
     }
 
     let code = combination.edited_code();
     let next_night = NEXT_SEEDS.map(|seed| laboratory.run(&code, seed));
-    let has_shown = |bug| next_night.iter().any(|experiment| has_shown(experiment, bug));
-    let fault = first.listed_fault().map_or(String::new(), |class| format!("fault = '{class}'"));
-    let entry = |id| format!("[[known]]\nid = '{id}'\nreason = 'the first bug'\n{fault}\n");
-    match verdict(&next_night, &String::from_iter(listed.iter().map(entry)), laboratory) {
-        Verdict::Valid if combination.second.is_some_and(has_shown) => Outcome::FalselyGreen,
-        Verdict::Valid => Outcome::RightlyGreen,
-        _ => Outcome::Red,
+    let journal = journal(&next_night, &known, laboratory);
+    let (verdict, headline, _) = overview(&journal);
+
+    // A doubt is never proposed, so the plan does not list it.
+    let is_unlisted = |bug: &Bug| *bug != first || *bug == Bug::SurvivesPanic;
+    let mut unlisted = code.bugs.iter().copied().filter(is_unlisted);
+    if verdict == Verdict::Valid {
+        let is_missed = unlisted.any(|bug| next_night.iter().any(|run| has_shown(run, bug)));
+        return if is_missed { Outcome::FalselyGreen } else { Outcome::RightlyGreen };
     }
+
+    let has_acted = |bug| next_night.iter().any(|run| run.harm.contains_key(&bug));
+    if unlisted.any(has_acted) || (code.changes_form_of(first) && has_acted(first)) {
+        return Outcome::Red;
+    }
+    let doubts = journal.runs.iter().flat_map(|run| &run.doubts);
+    let doubts = BTreeMap::from_iter(doubts.map(|doubt| (&doubt.id, &doubt.text)));
+    let unaccepted = proposed_entries(&journal);
+    println!(
+        "{verdict:?}: {code:?}: {headline} · listed: {known:?} · not accepted: {unaccepted:?} · doubts: {doubts:?}"
+    );
+    Outcome::RedWithoutNewBug
 }
 
 /// Returns whether `bug` has done so much harm that the run must have noticed.
 fn has_shown(experiment: &Experiment, bug: Bug) -> bool {
     let least = match bug {
-        Bug::CrashesAfterRestart | Bug::CrashesWhileCutOff | Bug::ReportsCorruption => 1,
+        Bug::CrashesAfterRestart
+        | Bug::CrashesWhileCutOff
+        | Bug::ReportsCorruption
+        | Bug::SurvivesPanic => 1,
         _ => WRONG_VALUES,
     };
     experiment.harm.get(&bug).is_some_and(|harm| *harm >= least)
 }
 
-/// Returns the verdict of a night with these runs, whose plan has these `known` entries.
-fn verdict(runs: &[Rc<Experiment>], known: &str, laboratory: &Laboratory) -> Verdict {
+/// Returns the journal of a night with these runs, whose plan has these `known` entries.
+fn journal(runs: &[Rc<Experiment>], known: &str, laboratory: &Laboratory) -> NightJournal {
     let text = format!("[[runs]]\nseeds = {}\n{known}", runs.len());
     let path = laboratory.write("plan.toml", &text);
     let header = NightHeader {
@@ -74,5 +92,5 @@ fn verdict(runs: &[Rc<Experiment>], known: &str, laboratory: &Laboratory) -> Ver
         let results = run.folder.root().parent().unwrap();
         journal.runs.push(RunRecord::new(id, &RunCommand::default(), run.verdict(), results));
     }
-    overview(&journal).0
+    journal
 }

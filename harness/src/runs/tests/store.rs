@@ -31,10 +31,13 @@ pub(super) enum Bug {
     ReportsCorruption,
     /// No node serves while any other is away.
     NeverFailsOver,
+    /// A node logs a panic that no parser knows, and goes on. That gives only a doubt.
+    SurvivesPanic,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 9] = [
+    /// The bugs that cause a failure.
+    pub(super) const FAILING: [Self; 9] = [
         Self::ReadsWhileCutOff,
         Self::DropsWritesWhileCutOff,
         Self::OneNodeForgets,
@@ -47,7 +50,7 @@ impl Bug {
     ];
 
     /// Returns the kind of the failure by which a user knows this bug.
-    fn kind(self) -> &'static str {
+    pub(super) fn kind(self) -> &'static str {
         match self {
             Self::ReadsWhileCutOff => "stale-read",
             Self::DropsWritesWhileCutOff | Self::OneNodeForgets | Self::DropsWritesUnderLoad => {
@@ -57,18 +60,15 @@ impl Bug {
             Self::StallsAfterHeal => "not-served",
             Self::ReportsCorruption => "reported-corruption",
             Self::NeverFailsOver => "no-failover",
+            Self::SurvivesPanic => "none",
         }
-    }
-
-    /// Returns the class of fault that a user names under `fault`, because all losses share one id.
-    pub(super) fn listed_fault(self) -> Option<&'static str> {
-        (self == Self::DropsWritesWhileCutOff).then_some("partition")
     }
 
     /// Returns whether an entry for this bug can tell it from `other`. Only the first loss of a run has a window, and
     /// the load does its harm before any fault.
     pub(super) fn differs_from(self, other: Self) -> bool {
-        let is_earlier_loss = self.listed_fault().is_some() && other == Self::DropsWritesUnderLoad;
+        let is_earlier_loss =
+            (self, other) == (Self::DropsWritesWhileCutOff, Self::DropsWritesUnderLoad);
         self != other && (self.kind() == "crash" || self.kind() != other.kind() || is_earlier_loss)
     }
 
@@ -118,6 +118,11 @@ impl Code {
             Edit::FixOfAll => self.bugs.clear(),
         }
         self
+    }
+
+    /// Returns whether an edit has given the failures of `bug` another form.
+    pub(super) fn changes_form_of(&self, bug: Bug) -> bool {
+        self.asserted == Some(bug) || (self.has_new_messages && bug.kind() == "crash")
     }
 }
 
@@ -197,6 +202,8 @@ impl Store {
             }
             Bug::StallsAfterHeal => (!is_read && call.heals >= 2).then_some(Reply::Refuse("busy")),
             Bug::NeverFailsOver => call.has_absent_node.then_some(Reply::Refuse("no-leader")),
+            Bug::SurvivesPanic => (call.has_absent_node && !call.is_cut_off && harm == 0)
+                .then_some(Reply::Log("worker 7 hit a panic: the queue is closed")),
             Bug::ReportsCorruption => {
                 let error =
                     if self.code.has_new_messages { "XX001: bad page" } else { "XX001: bad row" };

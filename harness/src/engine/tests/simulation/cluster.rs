@@ -8,7 +8,9 @@ use records::values::seed::Seed;
 use runner::deployment::NodePaths;
 use runner::deployment::launcher::{ExitHook, ExitStatus, ProcessExit};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -54,6 +56,8 @@ pub(crate) enum Reply {
     Answer(KvAnswer),
     /// Writes this log, and exits with the code 1.
     Crash(String),
+    /// Logs this line, and serves it.
+    Log(&'static str),
 }
 
 type Replies = Box<dyn Fn(&Call) -> Reply + Send>;
@@ -216,9 +220,26 @@ impl Cluster {
         self.lock().node(node).has_diverged = has_diverged;
     }
 
+    /// Lets a node log a line, and stamps it with the simulated time.
+    pub(super) fn log(&self, node: NodeId, line: &str) {
+        let mut state = self.lock();
+        let time = state.started.elapsed().as_nanos();
+        let log = &state.node(node).log;
+        let line = format!("{line}\n");
+
+        // The stamp comes first, because the run's own stamper works in real time and would be late by chance.
+        let length = std::fs::metadata(log).map_or(0, |file| file.len()) + line.len() as u64;
+        let index = PathBuf::from(format!("{}.times", log.display()));
+        if !index.exists() {
+            append(&index, "{\"times\":1}\n");
+        }
+        append(&index, &format!("[{time},{length}]\n"));
+        append(log, &line);
+    }
+
     /// Lets a node write `log` and exit with the code 1.
     pub(crate) fn crash(&self, node: NodeId, log: &str) {
-        std::fs::write(&self.lock().node(node).log, log).unwrap();
+        append(&self.lock().node(node).log, log);
         self.exit(node, ExitStatus::Code(1));
     }
 
@@ -231,6 +252,11 @@ impl Cluster {
         drop(state);
         hook(ProcessExit { node, pid, status });
     }
+}
+
+fn append(path: &Path, text: &str) {
+    let mut file = File::options().create(true).append(true).open(path).unwrap();
+    file.write_all(text.as_bytes()).unwrap();
 }
 
 impl ClusterState {

@@ -106,6 +106,7 @@ impl FakeClient {
         let reply = self.cluster.lock().reply(node, operation);
         match &reply {
             Reply::Slow(time) => sleep(*time).await,
+            Reply::Log(line) => self.cluster.log(node, line),
             Reply::Crash(log) if self.cluster.lock().node(node).is_running() => {
                 self.cluster.crash(node, log);
             }
