@@ -237,6 +237,7 @@ impl NightJournal {
             && !run.folder.contains('/')
             && !run.folder.starts_with('.')
             && (run.verdict != Verdict::Invalid || !run.failures.is_empty())
+            && (run.verdict != Verdict::Unknown || !run.doubts.is_empty())
     }
 
     fn add_gap_for(&mut self, damage: &LineDamage) {

@@ -131,6 +131,14 @@ impl RunRecord {
                 "`harness check RUN` judges what it recorded",
             ));
         }
+        // The run that makes up for untested work may have been steered to other classes.
+        if doubts.iter().any(|doubt| doubt.subject() == Some(&Subject::Work)) {
+            for subject in document.checks.iter().flat_map(|check| &check.tested) {
+                let Subject::Fault(class) = subject else { continue };
+                let text = format!("the run met {class}, but its work was not tested");
+                doubts.push(Doubt::untested(subject.clone(), text, "add `seeds`"));
+            }
+        }
         for doubt in &mut doubts {
             doubt.text = label(&doubt.text, LINE_LIMIT);
         }

@@ -3,7 +3,8 @@
 use super::{assert_expected, items, names, row, unpack};
 use crate::command::Place;
 
-const NIGHT: &str = "format verdict not_run completed_by_others missed_bugs unseen_known doubts/*/id";
+const NIGHT: &str =
+    "format verdict not_run completed_by_others missed_bugs unseen_known doubts/*/id";
 const TOTALS: &str = "valid invalid unknown error operations effective_faults effective_classes \
     recovery_max_seconds";
 const FAILURE: &str = "id status check known runs/*/seed earlier_nights nights/*/failed nights/*/passed \

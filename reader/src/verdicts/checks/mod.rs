@@ -34,6 +34,8 @@ use super::Check;
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::failures::Finding;
+use super::failures::Gravity;
+use records::CrashKind;
 use records::Observation;
 use records::plan::built_in;
 use shards::map_only_warning;
@@ -66,12 +68,25 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
 pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
     let mut results: Vec<Check> = Vec::new();
     for check in CHECKS {
-        let is_halted = results.iter().flat_map(|it| &it.findings).any(Finding::halts_faults);
+        let mut findings = results.iter().flat_map(|it| &it.findings);
+        let is_halted = findings.any(|finding| explains_outage(finding, &evidence.facts));
         let result = check(&Evidence { is_halted, ..*evidence });
         let result = result.map(|result| limits::qualify(result, evidence));
         results.extend(result.map(|result| damage::qualify(result, evidence)));
     }
     results
+}
+
+/// Returns whether a finding is a stall, or a crash in a run at whose end a crashed process was gone.
+fn explains_outage(finding: &Finding, facts: &Facts<'_>) -> bool {
+    let is_node_gone = || {
+        let down = facts.crashed_nodes();
+        let mut crashes = facts.observations.iter().filter_map(Observation::crash);
+        crashes.any(|crash| {
+            down.contains(&crash.node) && !matches!(crash.kind, CrashKind::SurvivedPanic)
+        })
+    };
+    finding.halts_faults() && (finding.gravity == Gravity::Stall || is_node_gone())
 }
 
 /// A single node sends no messages.
@@ -82,6 +97,7 @@ fn raft(evidence: &Evidence<'_>) -> Option<Check> {
 fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let mut check = evidence.further.failed_calls.add_to(crashes::crashes(&evidence.facts));
+    limits::doubt_memory_kills(&mut check, evidence);
     check.hints.extend(crashes::order_hint(&evidence.facts, &plan.kinds));
     check.add_doubts(panics::doubts(evidence));
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))

@@ -6,7 +6,7 @@ use crate::verdicts::Doubt;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::shape;
-use faults::{Capability, registry};
+use faults::{DiskError, Fault, registry};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::logs::{LogFile, LogReader};
@@ -64,7 +64,7 @@ pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Returns whether the check `crashes` has judged the panic that logged `text` at `time`, or a fault of the node's disk allows it.
+/// Returns whether the check `crashes` has judged the panic that logged `text` at `time`, or errors or damage of the node's disk allow it.
 fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> bool {
     let is_judged = facts.observations.iter().any(|seen| match &seen.what {
         Observed::SurvivedPanic { node: panicked, log } => {
@@ -81,7 +81,8 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
     let mut earlier = facts.injections.iter().filter(|fault| fault.began <= time);
     is_judged
         || earlier.any(|fault| {
-            fault.nodes.contains(&node) && registry::needs(&fault.fault, Capability::Disk)
+            let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
+            fault.nodes.contains(&node) && (damages || fault.fault == DiskError.name())
         })
 }
 

@@ -44,6 +44,7 @@ const SIGNAL_REPORTS: [&str; 14] = [
     "signal: sigill",
     "terminated",
 ];
+const MORE_MEMORY: &str = "give the machine more memory, or use fewer `--nodes` or `--jobs`";
 const USE_REAL_DISK: &str =
     "a run without disk faults, such as `--faults kill`, uses the real disk";
 const ADD_FILES: &str = "name the missing files with `--exact-files`";
@@ -57,7 +58,7 @@ const RULES: &[Rule] = &[
     Rule {
         sign: Sign::Noted(Limit::OutOfMemory),
         effect: Effect::Causes(|_| true),
-        remedy: "give the machine more memory, or use fewer `--nodes` or `--jobs`",
+        remedy: MORE_MEMORY,
     },
     Rule { sign: Sign::RefusedCall, effect: Effect::Causes(is_of_nodes), remedy: USE_REAL_DISK },
     Rule {
@@ -199,6 +200,14 @@ impl Sign {
 /// Makes a result unknown if a limit may have caused its failure, or hidden one.
 pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
     RULES.iter().fold(check, |check, rule| rule.apply(check, evidence))
+}
+
+/// Replaces by a doubt each crash that was a kill for lack of memory.
+pub(super) fn doubt_memory_kills(crashes: &mut Check, evidence: &Evidence<'_>) {
+    for note in evidence.further.limits.iter().filter(|note| note.limit == Limit::OutOfMemory) {
+        crashes.findings.retain(|finding| finding.time != Some(note.time));
+        crashes.add_doubt(Doubt::suspicious(&note.detail, MORE_MEMORY));
+    }
 }
 
 impl Rule {

@@ -212,3 +212,18 @@ fn the_doubt_that_replaces_findings_tells_them_apart() {
     assert_eq!(id(&["no space"]), id(&["no space", "no space"]));
     assert_ne!(id(&["no space"]), id(&["no space", "bad index"]));
 }
+
+#[test]
+fn a_kill_for_lack_of_memory_is_no_crash_even_after_one() {
+    let history = history();
+    let killed = Observation { time: at(9), ..exit(ExitCause::Unexplained, "SIGKILL") };
+    let observations = &[exit(ExitCause::Unexplained, "bad index"), killed];
+    let facts = Facts { observations, ..Facts::of(&history) };
+    let further =
+        &FurtherRecords { limits: vec![note(Limit::OutOfMemory, 1, 9)], ..Default::default() };
+
+    let mut check = crate::verdicts::checks::crashes::crashes(&facts);
+    doubt_memory_kills(&mut check, &Evidence { further, ..Evidence::of(facts) });
+    assert_eq!(Vec::from_iter(check.findings.iter().map(|finding| finding.time)), [Some(at(5))]);
+    assert_eq!(check.doubts.last().unwrap().remedy, MORE_MEMORY);
+}

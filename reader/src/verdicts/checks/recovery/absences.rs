@@ -12,6 +12,8 @@ use records::{Observation, Observed, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// A shorter silence may be an ordinary election.
+pub(super) const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
 /// A heal takes effect a little before it is recorded, so a later answer may have needed it.
 const HEAL_TIME: Duration = Duration::from_millis(100);
 /// Without a probe, a node is taken for the leader if it has acknowledged so many changes in a row.
@@ -142,9 +144,12 @@ impl<'a> Finder<'a> {
     fn silence(&self, from: Nanos, to: Nanos, away: &[NodeId]) -> Option<Silence> {
         let gap_of_all = self.longest_gap(from, to, &[]);
         let gap_of_others = self.longest_gap(from, to, away);
-        // A leader that is cut off may go on serving. That must not hide that the others missed the limit.
-        let outlasts_limit =
-            |gap: Wait| self.plan.failover_limit().is_some_and(|limit| gap.length() >= limit);
+        // A leader that is cut off may go on serving. That must not hide that the others missed the limit
+        // or, without a limit, never took over.
+        let outlasts_limit = |gap: Wait| match self.plan.failover_limit() {
+            Some(limit) => gap.length() >= limit,
+            None => !gap.has_ended && gap.length() >= SHORTEST_SILENCE,
+        };
         let is_minority_serving = outlasts_limit(gap_of_others) && !outlasts_limit(gap_of_all);
         let span = if is_minority_serving { gap_of_others } else { gap_of_all };
 

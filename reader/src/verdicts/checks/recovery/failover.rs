@@ -3,7 +3,7 @@
 //! A silence is a violation only if the system states a limit, the cluster was whole, and every remaining node was asked
 //! after the limit. Any other long silence is a doubt, unless the run has also seen the claim kept.
 
-use super::absences::{Absence, Finder, Silence};
+use super::absences::{Absence, Finder, SHORTEST_SILENCE, Silence};
 use super::after_crash;
 use super::proof::doubt_of_load;
 use crate::verdicts::causes::errors::ErrorCounts;
@@ -23,8 +23,6 @@ use records::{ExitCause, Observed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A shorter silence may be an ordinary election.
-const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
 /// A silence is unusual if it lasts so many times as long as the slowest failover of the run.
 const FAILOVERS_PER_SILENCE: u32 = 3;
 const NO_FAILOVER_HINT: &str = "if no node of this system ever takes over from another, write `failover = \"none\"` in its file";
@@ -149,7 +147,9 @@ impl<'a> Review<'a> {
             let is_alike = |other: &Absence<'_>| other.fault.fault == absence.fault.fault;
             let slowest = failovers.clone().filter_map(|other| other.served_after).max();
             let length = silence.span.length();
+            let may_keep_leader = silence.is_minority_serving && self.has_seen_failover();
             let is_unusual = !silence.span.has_ended
+                && !may_keep_leader
                 && !failovers.clone().any(is_alike)
                 && slowest.is_none_or(|time| length > time * FAILOVERS_PER_SILENCE);
             let is_unmatched = !silence.span.has_ended && self.exceeds_survived_losses(absence);

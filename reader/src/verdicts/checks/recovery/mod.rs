@@ -67,6 +67,7 @@ pub(super) fn recovery_of(
         after_crash.extend(proof::judge(facts, *period, &explained, &required));
         if let Some(mut check) = proof::judge(facts, *period, &own, &required) {
             proof::add_findings(&mut check, facts, *period, &own, properties.reads);
+            check.add_doubts(proof::further_doubts(facts, *period, &own));
             late.push(check);
         }
     }

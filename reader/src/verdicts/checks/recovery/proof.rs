@@ -5,7 +5,7 @@ use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::Finding;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use crate::verdicts::{Check, CheckName, Doubt, Reason, Verdict, Violation};
 use history::{NodeId, Outcome};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Refusals, Service, ShardDuty, Wait};
 use records::values::duration::short;
@@ -168,6 +168,22 @@ fn by_reason(facts: &Facts<'_>, delays: &[Delay]) -> Vec<(Reason, Vec<Delay>)> {
         groups.retain(|(reason, _)| *reason != Reason::StuckKey);
     }
     groups
+}
+
+/// Returns the doubts about the delays that convince less than others of their period, and have another reason.
+pub(super) fn further_doubts(
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delays: &[Delay],
+) -> Vec<Doubt> {
+    let proven = Vec::from_iter(by_reason(facts, delays).into_iter().map(|(reason, _)| reason));
+    // If the system did not serve at all, any other delay is only a consequence.
+    if proven.is_empty() || proven.contains(&Reason::NotServed) {
+        return Vec::new();
+    }
+    let is_other = |delay: &&Delay| !proven.contains(&describe(facts, delay, &[], &[], "").0);
+    let others = Vec::from_iter(delays.iter().filter(is_other).cloned());
+    judge(facts, period, &others, &[]).map(|check| check.doubts).unwrap_or_default()
 }
 
 /// Gives the check of a period its findings. Without a claimed limit, only a delay that lasted until the run ended is one.

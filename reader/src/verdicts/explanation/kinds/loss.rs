@@ -10,7 +10,7 @@ use super::super::proof::has_failed;
 use super::repeats::Repeat;
 use super::scan::{Miss, MissedChange, Returned, Scan, end};
 use super::{AnswerKind, WrongAnswer};
-use history::{NodeId, Operation};
+use history::{History, NodeId, Operation};
 use records::event::Phase;
 use records::{Observation, Observed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,7 +77,11 @@ struct Fate<'a> {
 }
 
 /// Returns each miss of the `scan` with its kind.
-pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<WrongAnswer<'a>> {
+pub(super) fn classify<'a>(
+    scan: &Scan<'a>,
+    history: &'a History,
+    recording: &Recording<'_>,
+) -> Vec<WrongAnswer<'a>> {
     let inquiries = inquiries(recording);
     let fates = fates(scan, &inquiries);
     let mut absent = scan.missed.iter().zip(&fates).filter(|(_, fate)| !fate.absence.is_empty());
@@ -131,8 +135,11 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
             // A change that succeeded on an older value is more than a read.
             let is_read = operation.f != "cas" || has_failed(operation);
             let is_right_at_end = is_read && last_answers.are_right_after(operation);
+            // What the other nodes have shown says nothing about the copy of a node that has lost its own.
+            let is_of_other_copy = !is_copy_kept && last_seen.node != operation.node;
+            let origin = is_of_other_copy.then(|| origin(change, operation, history)).flatten();
             answers.push(WrongAnswer {
-                missed: Some(last_seen),
+                missed: Some(origin.unwrap_or(last_seen)),
                 shows_loss: is_lost && absence.iter().any(|read| read.index == operation.index),
                 may_be_lost: !outlives_miss && repeat.is_none(),
                 has_all_resting_keys: has_all_resting_keys && is_right_at_end,
@@ -142,6 +149,19 @@ pub(super) fn classify<'a>(scan: &Scan<'a>, recording: &Recording<'_>) -> Vec<Wr
         }
     }
     answers
+}
+
+/// Returns the operation that can first have made the change which `miss` lacks.
+fn origin<'a>(
+    change: &MissedChange<'_>,
+    miss: &Operation,
+    history: &'a History,
+) -> Option<&'a Operation> {
+    let first = history.operations.partition_point(|operation| operation.invoked.0 < change.made);
+    let later = history.operations[first..].iter();
+    later
+        .take_while(|operation| operation.invoked.0 == change.made)
+        .find(|operation| operation.key == miss.key)
 }
 
 /// Returns the fate of each missed change of the `scan`.

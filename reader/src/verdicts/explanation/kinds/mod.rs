@@ -89,7 +89,7 @@ pub(crate) fn wrong_answers<'a>(
     }
 
     scan.attribute_to_refusals();
-    let mut answers = loss::classify(&scan, recording);
+    let mut answers = loss::classify(&scan, history, recording);
     answers.append(&mut scan.classified);
     // A read of a set may be wrong in several ways. Its loss comes first.
     answers.sort_by_key(|answer| (answer.operation.index, !answer.is_loss()));
