@@ -58,8 +58,8 @@ fn what_a_killed_harness_recorded_is_judged() {
         ("crashes", "valid"),
         ("recovery", "valid"),
         ("coverage", "unknown"),
-        // Every function that was invoked has succeeded.
-        ("power", "valid"),
+        // The run never got to some of its functions.
+        ("power", "unknown"),
     ];
     let expected = expected.map(|(name, verdict)| (name.to_owned(), verdict.to_owned()));
     assert_eq!(verdicts(&left), expected);

@@ -481,15 +481,7 @@ fn the_limit_holds_from_the_first_successful_write() {
 
 #[test]
 fn a_leader_that_serves_alone_does_not_prove_a_failover() {
-    for (keys, verdict, words, why) in [
-        (LIMIT, Verdict::Unknown, "only n1 acknowledged writes", "the others missed the limit"),
-        (
-            "probe = 'x'",
-            Verdict::Valid,
-            "the other nodes acknowledged no write",
-            "there is no limit",
-        ),
-    ] {
+    for (keys, why) in [(LIMIT, "the others missed the limit"), ("probe = 'x'", "none took over")] {
         let system = without_failover(keys).replying(|call| match call.operation {
             _ if !call.has_absent_node => Reply::Serve,
             KvOperation::Write { .. } if call.is_cut_off => Reply::Answer(KvAnswer::Done),
@@ -498,8 +490,7 @@ fn a_leader_that_serves_alone_does_not_prove_a_failover() {
         let run = system.schedule(&fault_of_n1(2, 9, PARTITION)).run("--time 13s");
 
         let check = run.check("recovery");
-        assert_eq!(check.verdict(), verdict, "{why}: {check:?}");
-        let unjudged = run.published("recovery")["unjudged"].to_string();
-        assert!(check.message.contains(words) || unjudged.contains(words), "{why}: {check:?}");
+        assert_eq!(check.verdict(), Verdict::Unknown, "{why}: {check:?}");
+        assert!(check.message.contains("only n1 acknowledged writes"), "{why}: {check:?}");
     }
 }

@@ -63,3 +63,10 @@ fn the_journal_of_each_release_counts_as_an_earlier_night() {
     }
     assert_expected("earlier-nights", &codes);
 }
+
+#[test]
+fn the_doubts_of_a_stored_journal_stay_open() {
+    let place = Place::new();
+    unpack(&place, "night-with-doubts");
+    assert_expected("night-with-doubts", &merge(&place, "night-with-doubts", "merged"));
+}

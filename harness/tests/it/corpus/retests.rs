@@ -66,7 +66,7 @@ fn a_replay_plays_the_stored_rates_and_meets_the_stored_crash() {
     unpack(&place, "runs/written-rates");
 
     let left = place.harness("run --replay runs/written-rates --fail-fast --json");
-    assert_eq!(select(&left.json(), "failures/*/id"), json!(["crash-88ad36"]), "{left:?}");
+    assert_eq!(select(&left.json(), "failures/*/id"), json!(["crash-ae3a24"]), "{left:?}");
     let rates = select(&place.latest("rates.json"), "periods/*/rate_per_second");
     assert_eq!(rates, json!([80, 2, 20]));
 }

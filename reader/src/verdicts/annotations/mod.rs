@@ -165,7 +165,11 @@ mod tests {
         add_windows(&mut checks, &Evidence::of(facts));
 
         let windows = checks[0].findings.iter().map(|finding| &finding.faults_in_window);
-        assert_eq!(json!(Vec::from_iter(windows)), json!([["kill"], ["kill"], [], [], ["pause"]]));
+        assert_eq!(
+            json!(Vec::from_iter(windows)),
+            json!([["kill"], [], ["pause"]]),
+            "one for each set of classes"
+        );
     }
 
     #[test]

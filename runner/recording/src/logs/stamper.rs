@@ -131,7 +131,7 @@ impl Index {
         if !self.is_behind {
             self.length = length;
             self.stamps += 1;
-            // No check reads a stamp, and readers show lines without one.
+            // No finding rests on a stamp, and readers show lines without one.
             let _ = self.write(time);
         }
     }

@@ -334,8 +334,8 @@ impl<'a> Review<'a> {
         format!("failover: {why}")
     }
 
-    /// Describes a long absence in which the other nodes acknowledged no change, although it had no silence. The leader
-    /// may have served alone, or the others may have answered with conflicts.
+    /// Describes a long absence in which the other nodes acknowledged no change, although it had no silence. They may
+    /// have answered with conflicts.
     fn idle_majority(&self) -> Option<String> {
         let idle = self.absences.iter().find(|absence| {
             absence.served_after.is_none() && absence.time_alone >= SHORTEST_SILENCE

@@ -1,5 +1,6 @@
 //! Judges the histories of a simulated store with known bugs, and compares the kinds of their failures.
 
+use crate::verdicts::failures::Finding;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use history::Nanos;
 use records::{LateSending, Observation, Observed};
@@ -104,9 +105,8 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     text
 }
 
-/// Returns the kinds of the failures. `asked` has the inquiries, each with its steps and whether it is final. The kinds
-/// to which a failure may belong follow it, each after a `|`.
-fn kinds(history: &str, asked: &[(Range<u64>, bool)], late: Vec<LateSending>) -> String {
+/// Returns the failures. `asked` has the inquiries, each with its steps and whether it is final.
+fn failures(history: &str, asked: &[(Range<u64>, bool)], late: Vec<LateSending>) -> Vec<Finding> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, history).unwrap();
     let options = CheckOptions::default();
@@ -131,6 +131,11 @@ fn kinds(history: &str, asked: &[(Range<u64>, bool)], late: Vec<LateSending>) ->
 
     let found = judge(&input, &options).unwrap().0.failures;
     assert!(found.first().is_none_or(|gravest| gravest.violation == Some(0)), "{found:?}");
+    found
+}
+
+/// Returns the kinds of the failures. The kinds to which a failure may belong follow it, each after a `|`.
+fn kinds(found: Vec<Finding>) -> String {
     let kinds = BTreeSet::from_iter(found.into_iter().map(|failure| {
         let causes = failure.may_belong_to.iter().map(|kind| format!("|{kind}"));
         format!("{}{}", failure.signature.kind, String::from_iter(causes))
@@ -160,8 +165,9 @@ fn each_bug_gives_its_own_kind_and_no_other() {
         (&["counter"], &[AppliesTwice], "applied-twice"),
     ] {
         for workload in workloads {
-            let found = (0..seeds)
-                .map(|seed| (seed, kinds(&history(workload, bugs, seed), &asked, Vec::new())));
+            let found = (0..seeds).map(|seed| {
+                (seed, kinds(failures(&history(workload, bugs, seed), &asked, Vec::new())))
+            });
             let unexpected = found.filter(|(_, found)| found != expected);
             wrong.extend(
                 unexpected
@@ -182,6 +188,10 @@ fn kinds_of_script(script: &str) -> String {
 /// Like [`kinds_of_script`], for any workload. A `!` after the value makes the operation fail. A last word
 /// `+N` says that the harness sent the request again, just after the Nth later operation.
 fn kinds_in(workload: &str, script: &str) -> String {
+    kinds(failures_in(workload, script))
+}
+
+fn failures_in(workload: &str, script: &str) -> Vec<Finding> {
     const GAP: u64 = 30;
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     let mut asked: Vec<(Range<u64>, bool)> = Vec::new();
@@ -213,7 +223,7 @@ fn kinds_in(workload: &str, script: &str) -> String {
             text += &format!("{event}\n");
         }
     }
-    kinds(&text, &asked, late)
+    failures(&text, &asked, late)
 }
 
 #[test]
@@ -401,4 +411,15 @@ fn a_value_that_returns_after_its_repeat_was_applied_twice() {
         let script = format!("n1 write 1{repeat}; n1 write 2; {{n1 read 1; n2 read 1}}");
         assert_eq!(kinds_of_script(&script), expected, "{why}");
     }
+}
+
+#[test]
+fn the_answers_of_other_nodes_do_not_date_a_loss_at_one_node() {
+    let seen_right = |last_answers: &str| {
+        let script = format!("n1 write 1; n1 write 2; n1 read 2; n2 read 1; {last_answers}");
+        failures_in("kv", &script)[0].seen_right.unwrap()
+    };
+    let at_one_node = seen_right("{n1 read 2; n2 read 1; n2 read 1}");
+    let everywhere = seen_right("{n1 read 1; n2 read 1}");
+    assert!(at_one_node < everywhere, "n2 may have lacked the write from the start");
 }

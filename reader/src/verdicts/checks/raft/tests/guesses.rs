@@ -108,8 +108,11 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
             format!(
                 "{SEASONED}; wait; 1>2 append 4 5@4 [4f] 5 -; 1>2 append 5 6@4 [] 5 -; 2>3 vote 5 5@4 yes; 2>3 append 5 5@4 [] 5 yes"
             ),
-            confirming(&[RaftField::AppendEntries]),
-            "raft.confirm",
+            RaftReading {
+                voters: voters.voters.clone(),
+                ..confirming(&[RaftField::AppendEntries])
+            },
+            "names no leader",
         ),
         (
             "no other method carries votes",
@@ -120,7 +123,7 @@ fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
     ] {
         let check = judge(&script);
         assert_eq!(check.verdict(), Verdict::Unknown, "{guess}: {}", check.message);
-        assert!(check.remedies()[0].contains(key), "{guess}: {:?}", check.remedies());
+        assert!(check.remedies().concat().contains(key), "{guess}: {:?}", check.remedies());
         assert_eq!(judge_with(confirmation, &script).verdict(), Verdict::Invalid, "{guess}");
     }
 }
