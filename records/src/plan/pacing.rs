@@ -19,7 +19,7 @@ pub struct Pacing {
     /// Whether the times of the rounds are scaled while they are played.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scales_rounds: bool,
-    /// Whether the run may end before every class has had its turn, because the user did not name the classes.
+    /// Whether the run has chosen its classes, because the user did not name them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_omit: bool,
     /// Whether rounds are shortened or passed over until every class has had its turn.

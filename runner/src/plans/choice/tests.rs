@@ -39,7 +39,7 @@ fn consecutive_seeds_share_out_all_values() {
 fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
     let mut played = BTreeSet::new();
     for seed in 0..(all().len() as u64 - 7).div_ceil(3) {
-        let (chosen, left) = some_of_all(all(), false, Duration::from_secs(30), Seed(seed));
+        let (chosen, left) = some_of_all(all(), false, Duration::from_secs(30), true, Seed(seed));
         assert_eq!(
             (chosen.len(), left.len()),
             (10, all().len() - 10),
@@ -50,7 +50,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         }
         assert_eq!(
             left[0].reason,
-            "30s is too short for more than 10 classes, and may test fewer; a longer `--time` tests more"
+            "30s is too short for more than 10 classes; a longer `--time` tests more"
         );
         played.extend(chosen);
     }
@@ -61,6 +61,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         all(),
         false,
         super::TIME_PER_CLASS * u32::try_from(all().len()).unwrap(),
+        true,
         Seed(1),
     );
     assert_eq!(
@@ -68,6 +69,13 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         (all().len(), 0),
         "with enough time, no class is left out"
     );
+}
+
+#[test]
+fn a_system_with_unknown_timers_gets_fewer_classes() {
+    let chosen =
+        |seconds| some_of_all(all(), false, Duration::from_secs(seconds), false, Seed(1)).0;
+    assert_eq!([30, 60].map(|seconds| chosen(seconds).len()), [7, 10], "seven are core classes");
 }
 
 #[test]
@@ -92,7 +100,8 @@ fn nodes_that_use_udp_always_get_the_faults_of_packets() {
     let available = [all(), vec!["packet-loss".to_owned()]].concat();
     let seeds_with_loss = |uses_udp| {
         let time = Duration::from_secs(20);
-        let chosen = (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, Seed(seed)));
+        let chosen =
+            (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, true, Seed(seed)));
         chosen.filter(|(classes, _)| classes.iter().any(|class| class == "packet-loss")).count()
     };
     // Without UDP, `packet-loss` competes with the other classes, and only a few of the 20 seeds draw it.

@@ -119,7 +119,7 @@ impl Plan {
         self.varies_snapshots = usual.is_some();
     }
 
-    /// Draws the rounds. With `all` or `swarm`, the run need not have time for every class.
+    /// Draws the rounds. With `all` or `swarm`, a short time is no mistake of the user's.
     pub(in crate::plans) fn draw_rounds(
         &mut self,
         request: &Request,
@@ -153,9 +153,7 @@ impl Plan {
             .map_err(|error| Failure::usage(error.to_string()))?;
 
         if !is_fast {
-            // With `all` or `swarm`, measuring the failover takes priority over giving every class a turn.
-            let fits_classes = !(may_omit && scales_rounds);
-            self.pacing = Pacing { scales_rounds, may_omit, fits_classes, ..self.pacing };
+            self.pacing = Pacing { scales_rounds, may_omit, fits_classes: true, ..self.pacing };
             self.widen_second_failover();
         }
         Ok(())
