@@ -117,7 +117,8 @@ fn reason(check: &Check) -> Option<Reason> {
 /// Returns the findings of an invalid check that has recorded only codes or, before 0.7.0, sentences.
 fn implied_findings(check: &Check) -> Vec<Finding> {
     use CheckName::{Assertions, Crashes, Programs, Recovery, States};
-    let later = check.figures.get("other_failures").and_then(|it| Vec::deserialize(it).ok());
+    let later: Option<Vec<String>> =
+        check.figures.get("other_failures").and_then(|it| Vec::deserialize(it).ok());
     let of_sentence = |sentence: &str| {
         let (gravity, title) = match check.known_name() {
             Some(Crashes | States) => (Gravity::Crash, without_details(sentence)),
@@ -133,7 +134,7 @@ fn implied_findings(check: &Check) -> Vec<Finding> {
         None => Finding::of_check(check, code, code),
     };
 
-    let (first, later, convert): (_, Vec<String>, &dyn Fn(&str) -> Finding) =
+    let (first, later, convert): (_, _, &dyn Fn(&str) -> Finding) =
         match (check.code(), check.known_name()) {
             (None, Some(Assertions | Crashes | Programs | States)) => {
                 let symptom = check.figures.get("symptom").and_then(Value::as_str);
