@@ -425,8 +425,8 @@ impl std::fmt::Display for PossibleSums {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::Random;
     use crate::promise::tests::{Line::*, judge, judge_at, read as history_of};
+    use history::Random;
 
     #[test]
     fn the_final_sum_is_of_all_that_happened_and_of_any_that_may_have() {

@@ -6,8 +6,8 @@
 use super::operation::is_lease_id;
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::WorkerStreams;
-use history::Random;
 use crate::{Caller, Completion, Generator, Invocation, Settings};
+use history::Random;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 

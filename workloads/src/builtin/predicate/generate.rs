@@ -7,7 +7,7 @@
 use super::step::{Row, Statement};
 use crate::generator::random::WorkerStreams;
 use crate::{Caller, Completion, Generator, Invocation, Settings};
-use history::{Random, NodeId};
+use history::{NodeId, Random};
 
 const BLOCK_ROWS: Row = 20;
 const FINAL_READ_ROWS: Row = 1000;

@@ -5,7 +5,7 @@
 
 use crate::generator::random::WorkerStreams;
 use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings, WeightFactors};
-use history::{Random, NodeId};
+use history::{NodeId, Random};
 use serde_json::{Value, json};
 
 /// The first key of the work phase. Lower keys are reserved for the recovery phase, one per node.

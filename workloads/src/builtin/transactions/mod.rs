@@ -47,7 +47,7 @@ mod perform;
 pub(crate) mod promise;
 mod stream;
 
-pub use explain::{anomaly_in_words};
+pub use explain::anomaly_in_words;
 pub(crate) use initial::unwritten_values;
 pub use stream::StreamedTransactions;
 

@@ -9,7 +9,7 @@ mod missed;
 mod summary;
 
 pub(super) use focus::{Focus, Which, WrongRead};
-pub use meaning::{anomaly_in_words};
+pub use meaning::anomaly_in_words;
 
 use super::decode::{self, key_words};
 use super::names::Names;
