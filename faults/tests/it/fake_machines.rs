@@ -16,7 +16,7 @@ impl Packets for FakeMachines {
     fn begin(&self, _: u64, _: &[Link], _: Disturbance, _: u8, _: u64) {}
 
     fn end(&self, _: u64) -> BTreeMap<Link, PacketCounts> {
-        let counts = PacketCounts { sent: 1, affected: 1, ..PacketCounts::default() };
+        let counts = PacketCounts { sent: 1, affected: 1 };
         BTreeMap::from([(Link::new(NodeId(1), NodeId(2)), counts)])
     }
 }

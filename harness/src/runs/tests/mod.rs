@@ -21,8 +21,23 @@ use store::{Bug, Code, Edit};
 const DRAWN: u64 = 4;
 const DEFAULT_SEED: u64 = 20;
 
-/// Returns the combinations that every test run tries, each with its outcome and the rule that it needs.
-fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
+/// A combination that every test run tries, with its outcome and the rule that it needs.
+type Chosen = (Combination, Outcome, &'static str);
+
+fn combine(
+    (command, first, second, edit, outcome, why): (
+        Command,
+        Bug,
+        Option<Bug>,
+        Edit,
+        Outcome,
+        &'static str,
+    ),
+) -> Chosen {
+    (Combination::new(command, first, second, edit), outcome, why)
+}
+
+fn chosen_nights() -> Vec<Chosen> {
     use Bug::*;
     use Edit::*;
     use Outcome::*;
@@ -72,6 +87,22 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
         (Night, SurvivesPanic, None, Comment, Red, "a doubt alone keeps a night from passing"),
         (Night, SurvivesPanic, None, FixOfAll, RightlyGreen, "the doubt ends with its bug"),
         (Night, CrashesAfterRestart, None, Comment, RightlyGreen, "a listed bug is accepted"),
+    ];
+    let mut chosen = Vec::from(rows.map(combine));
+
+    // With the slow store, the crash ends each run before a fault has lasted for the limit.
+    let hiding = Combination::new(Night, CrashesWhileCutOff, Some(NeverFailsOver), Comment);
+    let hiding = Combination { is_slow: true, ..hiding };
+    chosen.push((hiding, Red, "the crash of one node does not explain the silence of the others"));
+    chosen
+}
+
+fn chosen_retests() -> Vec<Chosen> {
+    use Bug::*;
+    use Edit::*;
+    use Outcome::*;
+
+    let rows = [
         (
             RetestOfRun,
             DropsWritesUnderLoad,
@@ -106,16 +137,7 @@ fn chosen() -> Vec<(Combination, Outcome, &'static str)> {
             "the fix of a slow store is seen",
         ),
     ];
-    let combine = |(command, first, second, edit, outcome, why)| {
-        (Combination::new(command, first, second, edit), outcome, why)
-    };
-    let mut chosen = Vec::from(rows.map(combine));
-
-    // With the slow store, the crash ends each run before a fault has lasted for the limit.
-    let hiding = Combination::new(Night, CrashesWhileCutOff, Some(NeverFailsOver), Comment);
-    let hiding = Combination { is_slow: true, ..hiding };
-    chosen.push((hiding, Red, "the crash of one node does not explain the silence of the others"));
-    chosen
+    rows.map(combine).into()
 }
 
 /// What judges the edited code.
@@ -203,7 +225,7 @@ fn variable(name: &str) -> Option<u64> {
 fn each_rule_decides_its_combination() {
     let mut laboratory = Laboratory::new();
     let mut wrong = String::new();
-    for (combination, expected, why) in chosen() {
+    for (combination, expected, why) in chosen_nights().into_iter().chain(chosen_retests()) {
         let outcome = combination.play(&mut laboratory);
         if outcome != expected {
             wrong += &format!("\n{outcome:?}, but {why}: {combination:?}");

@@ -68,7 +68,7 @@ mod tests {
         let document = judge(&input, &CheckOptions::default()).unwrap().0;
         let check = &document.checks[0];
         let window =
-            Window::of_failure(&check.failures()[0], check, &Facts::of(&input.history)).unwrap();
+            Window::of_failure(check.failures()[0], check, &Facts::of(&input.history)).unwrap();
         let mut proof = check.violations[0].clone();
         assert!(
             FirstSign::find(&window, &proof, &input.history).is_none(),

@@ -399,7 +399,7 @@ fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
         &[0, 3, 30].map(|ms| Observation { time: Nanos(ms * 1_000_000), what: what.clone() });
     let facts = Facts { injections, observations, ..Facts::of(&history) };
     let mut origin = Origin::of(check);
-    let window = Window::of_failure(&check.failures()[0], check, &facts).unwrap();
+    let window = Window::of_failure(check.failures()[0], check, &facts).unwrap();
     origin.name_faults(check, window, Nanos(25_000_000), &facts, receipts);
     origin
 }
