@@ -1,7 +1,7 @@
 //! Converts a `verdict.json` that an earlier release has stored. Only loaders call this module.
 //!
 //! Those releases said in sentences what is a code or a fact today. The phrases here are theirs, and never change.
-//! Nothing here computes an id as they did: a failure whose id a run cannot get today keeps it as its `stored_id`.
+//! Nothing here computes an id as they did. If today's runs cannot get an old id, it is kept as `stored_id`.
 
 use super::evidence::facts::Injection;
 use super::explanation::{EXPLAINED, FAULTS_LIMIT, Origin};
@@ -24,7 +24,7 @@ pub(super) fn check(check: &mut Check, stored: Verdict) {
     if check.is(CheckName::Isolation) {
         check.message = with_plain_names(&check.message);
     }
-    // A check whose verdict was withdrawn kept its failures.
+    // Earlier releases kept the failures of a check after they had lowered its verdict.
     check.findings.retain(|finding| finding.verdict <= stored);
     let is_bare = stored != Verdict::Valid && check.doubts.is_empty();
     if is_bare && check.code().is_none() {

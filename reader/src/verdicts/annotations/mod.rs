@@ -60,7 +60,7 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
                 finding.suspects.dedup();
             }
 
-            // The faults of the run do not explain a crash state, whose power loss is only simulated.
+            // A crash state comes from a simulated power loss, so the faults of the run do not explain it.
             let of_state = finding.is_of_crash_state().then(|| finding.faults_before.clone());
             // Without a time, every fault may have come before the failure.
             let end = finding.time.unwrap_or(Nanos(u64::MAX));

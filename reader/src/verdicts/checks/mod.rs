@@ -77,7 +77,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
     results
 }
 
-/// Returns whether a finding is a stall, or a crash in a run at whose end a crashed process was gone.
+/// Returns whether a finding can explain an outage. A stall can. A crash can if a crashed node stayed down.
 fn explains_outage(finding: &Finding, facts: &Facts<'_>) -> bool {
     let is_node_gone = || {
         let down = facts.crashed_nodes();

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The run time needed per fault class, if the harness sets the timers of the nodes.
 const TIME_PER_CLASS: Duration = Duration::from_secs(3);
-/// The same for any other system, whose restarts and recoveries take seconds.
+/// The run time needed per fault class on any other system. Its restarts and recoveries take seconds.
 const TIME_PER_SLOW_CLASS: Duration = Duration::from_secs(6);
 /// The cluster sizes to choose from, weighted by repetition. Some bugs need an even number of nodes, and some need a
 /// quorum of only two.
