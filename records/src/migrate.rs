@@ -25,7 +25,7 @@ pub(crate) fn observations(mut line: Value) -> serde_json::Result<Vec<Observatio
     };
 
     // 0.8.0 recorded a lowered rate only in a warning.
-    let is_lowered = matches!(&what, Observed::Note { text } if lowered_rate(text).is_some());
+    let is_lowered = matches!(&what, Observed::Note { text } if first_rate(text).is_some());
     let lowered = is_lowered.then_some(Observed::RateLowered);
     Ok([what].into_iter().chain(lowered).map(|what| Observation { time, what }).collect())
 }
@@ -69,11 +69,10 @@ fn parse_status(text: &str) -> RecordedStatus {
     }
 }
 
-/// Reads the planned rate and the last rate from a warning of 0.8.0.
-pub fn lowered_rate(text: &str) -> Option<(u32, u32)> {
-    let (planned, rest) = text.strip_prefix("the rate was lowered from ")?.split_once(" to ")?;
-    let (last, _) = rest.split_once(' ')?;
-    Some((planned.parse().ok()?, last.parse().ok()?))
+/// Reads the rate with which a run began from a warning of 0.8.0, which says that the run has lowered it.
+pub fn first_rate(text: &str) -> Option<u32> {
+    let (planned, _) = text.strip_prefix("the rate was lowered from ")?.split_once(" to ")?;
+    planned.parse().ok()
 }
 
 /// Converts a `plan.json`.

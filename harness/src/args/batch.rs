@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const NIGHTLY_EXAMPLES: &str = "\
 Examples:
-  harness nightly plan.toml              all runs; the same command resumes them
+  harness nightly plan.toml              all runs of the plan
   harness nightly plan.toml --shard 3/8  the third of eight parts
   harness merge downloads/               join the parts on one page";
 
@@ -171,8 +171,7 @@ pub(crate) struct ShrinkArgs {
 #[derive(Clone, Debug, Args)]
 #[command(
     before_help = RETEST_EXAMPLES,
-    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN has no such failure.\n\
-        For a series or a night, 0 means that all failures are fixed and that no other was found.",
+    after_help = "Exit codes: 0 all failures are fixed, 1 one is not, 125 unknown, 130 interrupted, 254 RUN has no such failure.",
     help_template = text::TEMPLATE,
 )]
 pub(crate) struct RetestArgs {
@@ -185,7 +184,7 @@ pub(crate) struct RetestArgs {
     /// Runs at a time; 0 uses the idle cores
     #[arg(long, short, value_name = "N", default_value = "0", value_parser = value_parser!(u16).range(0..=256))]
     pub(crate) jobs: u16,
-    /// The id of the failure to follow, or its beginning [default: the gravest of a run, all of a series]
+    /// The id of the one failure to look for, or its beginning [default: all]
     #[arg(long, value_name = "ID")]
     pub(crate) failure: Option<String>,
     /// Print the answers as JSON on stdout

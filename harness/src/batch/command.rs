@@ -26,7 +26,7 @@ pub(crate) struct RunCommand {
 
 fn to_utf8(value: &OsStr) -> Result<String, Failure> {
     let Some(text) = value.to_str() else {
-        let message = format!("`--jobs` needs arguments in UTF-8, not {}", value.display());
+        let message = format!("a series needs arguments in UTF-8, not {}", value.display());
         return Err(Failure::usage(message));
     };
     Ok(text.to_owned())
@@ -39,7 +39,7 @@ impl RunCommand {
         let matches = Cli::command().try_get_matches_from(words).ok();
         let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
         let typed =
-            typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
+            typed.ok_or_else(|| Failure::usage("a series needs the command `harness run`"))?;
 
         let mut command = Self::default();
         for flag in RunArgs::augment_args(clap::Command::new("run")).get_arguments() {
@@ -87,6 +87,16 @@ impl RunCommand {
         let Some(variant) = self.value("upgrade-to") else { return command };
         let words = Vec::from_iter(variant.split(',').map(str::to_owned));
         command.with("upgrade-to", arguments::hide(&words, UPGRADE_PREFIX).join(","))
+    }
+
+    /// Returns a hash of what the command plays, apart from its seed. `more` has whatever else decides that.
+    ///
+    /// Two runs are alike if their setups are equal, and only alike runs share a rate of failures.
+    pub(crate) fn setup(&self, more: &str) -> String {
+        let mut command = self.without_secrets();
+        // Only a failure ends a run early.
+        command.flags.retain(|flag, _| flag != "seed" && flag != "fail-fast");
+        exact::digest(format!("{:?}{more}", command.words()))[..16].to_owned()
     }
 
     /// Returns the arguments of `harness`, starting with `run`.
@@ -140,5 +150,19 @@ mod tests {
             command.words().join(" "),
             "run --fail-fast --faults-on=a,b --time=5s -- --count 2"
         );
+    }
+
+    #[test]
+    fn runs_are_alike_only_if_they_play_the_same() {
+        let usual = RunCommand::default().with("rate", 60);
+        for (flag, more, is_alike, why) in [
+            ("seed", "", true, "runs with other seeds share a rate"),
+            ("fail-fast", "", true, "it changes only a run that has failed"),
+            ("rate", "", false, "a higher rate gives other races"),
+            ("seed", "no FUSE", false, "the machine lacked a class"),
+        ] {
+            let other = usual.clone().with(flag, 70).setup(more);
+            assert_eq!(other == usual.setup(""), is_alike, "{why}");
+        }
     }
 }

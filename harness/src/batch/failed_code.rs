@@ -68,6 +68,11 @@ fn is_trial(run: &RunFolder) -> bool {
     })
 }
 
+/// Returns a hash of the files that a plan tests now.
+pub(crate) fn current_version(plan: &Plan) -> String {
+    TestedFiles::of_plan(plan).version()
+}
+
 /// Returns the version that a failed run has tested, if it has recorded that.
 pub(crate) fn version(run: &RunFolder) -> Option<String> {
     Some(read(run)?.version)

@@ -1,6 +1,6 @@
 //! How many runs a series, a night, `shrink` or `retest` executes at a time.
 
-use super::Throttle;
+use super::throttle::Throttle;
 use reader::output::terminal::{Terminal, announce, status::count};
 use reader::verdicts::judging;
 use runner::plans::Plan;
@@ -47,7 +47,7 @@ impl Jobs {
 
     /// Measures the load of the `running` runs, and with `--verbose` says so if the limit falls. Call this at least
     /// once in [`Throttle::INTERVAL`].
-    pub(crate) fn adjust(&mut self, running: usize, is_quiet: bool) {
+    pub(super) fn adjust(&mut self, running: usize, is_quiet: bool) {
         let Self::Measured { throttle, meter, sampled } = self else { return };
         if sampled.elapsed() < Throttle::INTERVAL {
             return;

@@ -17,7 +17,7 @@ use records::values::exit::{Exit, Failure};
 use records::values::text::label;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -31,6 +31,19 @@ const GRACE: Duration = Duration::from_secs(900);
 /// The same with `--hosts`, where a failed run also copies the data of its nodes back.
 const GRACE_WITH_HOSTS: Duration = Duration::from_secs(2 * 3_600);
 
+/// A run to execute.
+pub(crate) struct RunOrder<T> {
+    /// Comes back with the result.
+    pub(crate) tag: T,
+    pub(crate) command: RunCommand,
+    /// The length of the work phase.
+    pub(crate) time: Duration,
+    /// Where the folder of the run goes.
+    pub(crate) results: PathBuf,
+    /// Where the run starts, if not in the current directory. All paths must then be absolute.
+    pub(crate) directory: Option<PathBuf>,
+}
+
 /// What a child process reported.
 pub(crate) struct RunEnd {
     /// An error if the child gave no verdict.
@@ -40,54 +53,39 @@ pub(crate) struct RunEnd {
     pub(crate) errors: String,
 }
 
+impl RunEnd {
+    /// Returns whether the run was stopped before it had found anything. Such a run counts nowhere.
+    pub(crate) fn is_void(&self) -> bool {
+        self.exit == Exit::Interrupted && self.document.failures.is_empty()
+    }
+}
+
 /// The runs in progress, each with a caller-supplied tag. Dropping the pool kills them.
-pub(crate) struct RunPool<T> {
+pub(super) struct RunPool<T> {
     running: JoinSet<(T, RunEnd)>,
     runtime: Runtime,
-    results: PathBuf,
     signals: Signals,
     is_stopping: watch::Sender<bool>,
 }
 
 impl<T: Send + 'static> RunPool<T> {
-    /// Creates a pool that puts the folders of its runs in `results`.
-    pub(crate) fn new(results: &Path, signals: &Signals) -> Result<Self, Failure> {
+    pub(super) fn new(signals: &Signals) -> Result<Self, Failure> {
         // The parent-death signal fires when the spawning thread exits, so spawn all children from the caller's thread.
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
-        let results = results.to_owned();
         let signals = signals.clone();
-        Ok(Self {
-            running: JoinSet::new(),
-            runtime,
-            results,
-            signals,
-            is_stopping: watch::channel(false).0,
-        })
+        Ok(Self { running: JoinSet::new(), runtime, signals, is_stopping: watch::channel(false).0 })
     }
 
-    pub(crate) fn running(&self) -> usize {
+    pub(super) fn running(&self) -> usize {
         self.running.len()
     }
 
-    /// Adds a run whose work phase lasts `time`. It starts during the next wait.
-    pub(crate) fn add(&mut self, tag: T, command: RunCommand, time: Duration) {
-        let directory = None;
-        self.add_in(&self.results.clone(), directory, tag, command, time);
-    }
-
-    /// Like [`Self::add`], for a run whose folder goes into other `results`. If it starts in another `directory`, all
-    /// paths must be absolute.
-    pub(crate) fn add_in(
-        &mut self,
-        results: &Path,
-        directory: Option<PathBuf>,
-        tag: T,
-        command: RunCommand,
-        time: Duration,
-    ) {
+    /// Adds a run, which starts during the next wait.
+    pub(super) fn add(&mut self, order: RunOrder<T>) {
+        let RunOrder { tag, command, time, results, directory } = order;
         let command = command.with("results", results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
         let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
@@ -102,20 +100,8 @@ impl<T: Send + 'static> RunPool<T> {
         self.running.spawn_on(run, self.runtime.handle());
     }
 
-    /// Waits until a run ends. Returns `None` if there is no run, after `limit`, or after SIGINT or SIGTERM.
-    pub(crate) fn wait_within(&mut self, limit: Duration) -> Option<(T, VerdictDocument)> {
-        self.runtime.block_on(async {
-            tokio::select! {
-                biased;
-                () = self.signals.reached(1) => None,
-                () = tokio::time::sleep(limit) => None,
-                ended = self.running.join_next() => ended?.ok().map(|(tag, end)| (tag, end.document)),
-            }
-        })
-    }
-
     /// Waits for at most `limit` until a run ends. A second signal kills all runs; the first is left to the caller.
-    pub(crate) fn wait_for(&mut self, limit: Duration) -> Option<(T, RunEnd)> {
+    pub(super) fn wait_for(&mut self, limit: Duration) -> Option<(T, RunEnd)> {
         self.runtime.block_on(async {
             tokio::select! {
                 biased;
@@ -127,9 +113,9 @@ impl<T: Send + 'static> RunPool<T> {
         })
     }
 
-    /// Asks the runs in progress to heal, stop and judge what they have.
-    pub(crate) fn stop(&self) {
-        self.is_stopping.send_replace(true);
+    /// Asks the runs in progress to heal, stop and judge what they have. Returns whether that is news to them.
+    pub(super) fn stop(&self) -> bool {
+        !self.is_stopping.send_replace(true)
     }
 }
 

@@ -1,9 +1,5 @@
 //! How often a failure occurs, and how many passing runs show that it has stopped.
 
-use crate::migrate;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::trials::TrialOutcome;
-use records::RunFolder;
 use serde::{Deserialize, Serialize};
 
 /// How many of the `runs` had one particular failure.
@@ -23,14 +19,10 @@ impl FailureRate {
     /// How many failures give a rate that is worth having.
     pub(crate) const ENOUGH_FAILURES: usize = 4;
 
-    /// Counts the runs that have tested for a failure.
-    pub(crate) fn of(outcomes: impl Iterator<Item = TrialOutcome>) -> Self {
-        let mut rate = Self::default();
-        for outcome in outcomes {
-            rate.failures += usize::from(outcome == TrialOutcome::Failed);
-            rate.runs += usize::from(outcome != TrialOutcome::Untested);
-        }
-        rate
+    /// Counts runs, each by whether it had the failure.
+    pub(crate) fn of(runs: impl Iterator<Item = bool>) -> Self {
+        let rates = runs.map(|has_failed| Self { failures: has_failed.into(), runs: 1 });
+        rates.fold(Self::default(), std::ops::Add::add)
     }
 
     /// A single failure gives no rate, because its run was picked for failing.
@@ -49,11 +41,6 @@ impl FailureRate {
     pub(crate) fn chance_of_passes(self, passes: usize) -> f64 {
         let remaining = (1..=self.runs).rev().take(self.failures);
         remaining.map(|runs| runs as f64 / (runs as f64 + passes as f64)).product()
-    }
-
-    /// Reads the rate of a run's failure that is stored without its trials. It has no runs if there is none.
-    pub(crate) fn read(folder: &RunFolder, failure: &Finding) -> Self {
-        migrate::failure_rate(folder, failure).unwrap_or_default()
     }
 }
 

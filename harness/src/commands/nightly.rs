@@ -5,7 +5,7 @@ use crate::engine::Signals;
 use crate::nights::{execution, plan_file, publish};
 use records::values::exit::{Exit, Failure};
 
-/// Executes a plan or resumes it, and writes the page of the night.
+/// Executes a plan, and writes the page of the night.
 ///
 /// # Errors
 /// When the plan is unusable, or the night's folder cannot be written.

@@ -2,9 +2,10 @@
 
 use crate::args::RetestArgs;
 use crate::batch::choose_failure;
-use crate::nights::series::PastSeries;
-use crate::runs;
+use crate::nights::past::PastRuns;
+use crate::runs::retest::{self, Scope};
 use reader::commands::latest;
+use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
@@ -15,14 +16,23 @@ pub(super) const SKIP_COMMIT: u8 = 125;
 /// Replays failed runs until the counts suffice, and prints whether their failures are fixed.
 pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
     latest::announce(&args.run, false)?;
-    if let Some(series) = PastSeries::at(&args.run)? {
-        return runs::retest_series(series, args);
-    }
+    let mut scope = match PastRuns::at(&args.run)? {
+        Some(series) => Scope::of_series(series),
+        None => {
+            let run = RunFolder::open(&judging::locate(&args.run)?);
+            Scope::of_run(&run.map_err(|error| Failure::usage(error.to_string()))?)
+        }
+    };
 
-    let path = judging::locate(&args.run)?;
-    let folder = RunFolder::open(&path).map_err(|e| Failure::usage(e.to_string()))?;
-    let failures = judging::read_failures(&folder);
-    let wanted = choose_failure(&failures, args.failure.as_deref())
+    let mut failures =
+        Vec::from_iter(scope.failed.iter().flat_map(|run| run.past.failures.clone()));
+    failures.sort_by_key(Finding::id);
+    failures.dedup_by_key(|failure| failure.id());
+    let chosen = choose_failure(&failures, args.failure.as_deref())
         .map_err(|failure| failure.within(&format!("cannot retest {}", args.run.display())))?;
-    runs::retest_run(&folder, &path, &failures, wanted, args)
+    if args.failure.is_some() {
+        scope.wanted = Some(chosen.id());
+    }
+    scope.count = args.count.map(|count| count as usize);
+    retest::execute(scope, args)
 }

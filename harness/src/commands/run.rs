@@ -3,6 +3,7 @@
 use crate::args::RunArgs;
 use crate::engine::Signals;
 use crate::exact;
+use crate::nights::series;
 use crate::runs::{first_plan, run_series, run_single};
 use crate::scaffold;
 use reader::commands::latest;
@@ -11,7 +12,6 @@ use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, check_latest, moments};
 use runner::plans::Plan;
-use serde_json::Value;
 use std::path::Path;
 
 /// Executes the runs that `args` describes and prints their results.
@@ -36,7 +36,7 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
 
     check_latest(&args.results)?;
     if args.is_series() {
-        check_series_files(&args.results)?;
+        check_series_page(&args.results)?;
     }
 
     let first =
@@ -64,21 +64,14 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// Refuses a folder in which a series would replace files that no series has written.
-fn check_series_files(results: &Path) -> Result<(), ResultsError> {
-    let check = |name: &str, is_own: fn(&str) -> bool| {
-        let path = results.join(name);
-        let Ok(about) = path.symlink_metadata() else { return Ok(()) };
-        if about.is_file() && std::fs::read_to_string(&path).is_ok_and(|text| is_own(&text)) {
-            return Ok(());
-        }
-        Err(ResultsError::Foreign(path))
-    };
-    check("series.html", is_document)?;
-    check("series.json", |text| {
-        let list = serde_json::from_str::<Value>(text).unwrap_or_default();
-        list["series"].is_u64() && list["runs"].is_array()
-    })
+/// Refuses a folder in which a series would replace a page that no series has written.
+fn check_series_page(results: &Path) -> Result<(), ResultsError> {
+    let path = results.join(series::PAGE);
+    let Ok(about) = path.symlink_metadata() else { return Ok(()) };
+    if about.is_file() && std::fs::read_to_string(&path).is_ok_and(|text| is_document(&text)) {
+        return Ok(());
+    }
+    Err(ResultsError::Foreign(path))
 }
 
 /// Refuses `--capture` for a run without a packet network.
@@ -105,18 +98,13 @@ mod tests {
     use reader::output::report::markup::document;
 
     #[test]
-    fn a_series_replaces_only_the_files_of_a_series() {
+    fn a_series_replaces_only_the_page_of_a_series() {
         let page = document("a series", maud::html! {}, None, "");
-        for (name, text, is_replaced) in [
-            ("series.html", page.as_str(), true),
-            ("series.html", "<!DOCTYPE html><html lang=\"en\">notes", false),
-            ("series.json", r#"{"series": 1, "runs": []}"#, true),
-            ("series.json", r#"{"series": [1, 2]}"#, false),
-            ("series.json", "notes", false),
-        ] {
+        let own_notes = "<!DOCTYPE html><html lang=\"en\">notes";
+        for (text, is_replaced) in [(page.as_str(), true), (own_notes, false)] {
             let results = tempfile::tempdir().unwrap();
-            std::fs::write(results.path().join(name), text).unwrap();
-            assert_eq!(check_series_files(results.path()).is_ok(), is_replaced, "{text}");
+            std::fs::write(results.path().join(series::PAGE), text).unwrap();
+            assert_eq!(check_series_page(results.path()).is_ok(), is_replaced, "{text}");
         }
     }
 }

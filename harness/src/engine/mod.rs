@@ -10,8 +10,8 @@
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
 //!    and have all joined (`formation`).
 //! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`). After each
-//!    recovery, the cluster is asked for the keys that rest (`inquiry`). A slow system first gets a lower rate (`overload`),
-//!    which `rates` records.
+//!    recovery, the cluster is asked for the keys that rest (`inquiry`). If the load alone is too much for the system
+//!    (`overload`), the work ends before the first fault, and `attempts` starts the seed again with a gentler plan.
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -32,6 +32,7 @@
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
 //! connected to each other without the proxies, or if a host of the nodes was lost (`monitors::audits`).
 
+pub(crate) mod attempts;
 mod context;
 pub(crate) mod crash_states;
 mod inquiry;
@@ -42,7 +43,6 @@ mod nemesis;
 pub(crate) mod observer;
 mod phases;
 mod promises;
-pub(crate) mod rates;
 mod replicas;
 mod signals;
 mod waiting;
@@ -102,10 +102,8 @@ pub(crate) struct Options {
     pub(crate) moments: Option<std::path::PathBuf>,
     /// How long clients work at most, in a replay of only the start of a plan.
     pub(crate) work_limit: Option<Duration>,
-    /// Whether the plan has the default rate, which the run lowers if it overloads the system.
+    /// Whether the plan has the default rate, so that the work ends if that overloads the system.
     pub(crate) may_lower_rate: bool,
-    /// What the replayed run has played before its planned time.
-    pub(crate) replayed_rates: Vec<rates::RatePeriod>,
     /// The failed crash states of an earlier run, which this run tries in place of its work.
     pub(crate) kept_states: Option<Arc<crash_states::KeptStateTrials>>,
 }
@@ -122,7 +120,6 @@ impl Default for Options {
             moments: None,
             work_limit: None,
             may_lower_rate: false,
-            replayed_rates: Vec::new(),
             kept_states: None,
         }
     }

@@ -15,7 +15,7 @@ pub(super) const FORMAT: u32 = 1;
 /// Names with the SHA-256 of their contents.
 pub(super) type Digests = BTreeMap<String, String>;
 
-pub(super) fn digest(bytes: impl AsRef<[u8]>) -> String {
+pub(crate) fn digest(bytes: impl AsRef<[u8]>) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -72,6 +72,11 @@ pub(crate) fn header(header: &mut Value) {
     *known = entries.collect();
 }
 
+/// Returns whether a line only says how much of the budget was spent, which a night needed in order to resume.
+pub(crate) fn is_obsolete(line: &Value) -> bool {
+    line.get("spent").is_some()
+}
+
 /// Converts any later line. A resumed journal has lines of both versions.
 pub(crate) fn line(line: &mut Value, header: &Value) {
     let Some(run) = line.get_mut("run").filter(|run| run.is_object()) else { return };

@@ -1,51 +1,86 @@
 //! Converts the files of nights, series and runs that an earlier release has stored. Only loaders call this module.
 //!
-//! `journal` converts version 1 of a night's journal. This file reads what has a file of its own today.
+//! `journal` converts version 1 of a night's journal, and `trials` the older records of a failure's rate. This file
+//! reads the files that no run or series writes today.
 //! A verdict is converted by the crate `reader`, and the other records of a run by `records`.
 
 pub(crate) mod journal;
+pub(crate) mod trials;
 
-use reader::verdicts::failures::{Finding, Reach};
+use crate::nights::past::{PastRun, PastRuns};
+use reader::verdicts::failures::Reach;
 use reader::verdicts::judging;
-use records::RunFolder;
 use records::record::read_json;
+use records::values::exit::Failure;
+use records::{Record, RunFolder};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
+use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::Path;
 
-/// The contents of `rate.json`, which releases up to 0.7.0 wrote in place of `trials.jsonl`.
+/// The name of the list of runs that a series of 0.9.0 left beside its page.
+pub(crate) const SERIES_LIST: &str = "series.json";
+
 #[derive(Deserialize)]
-struct RateFile<R> {
-    /// The rate of the failure that was seen most often. The oldest files have no other.
-    #[serde(flatten)]
-    commonest: R,
-    #[serde(default = "BTreeMap::new")]
-    by_id: BTreeMap<String, R>,
+struct SeriesList {
+    runs: Vec<ListedRun>,
 }
 
-/// Returns the rate of a run's failure from its `rate.json`.
-pub(crate) fn failure_rate<R: DeserializeOwned>(run: &RunFolder, failure: &Finding) -> Option<R> {
-    let mut file = read_json::<RateFile<R>>(&run.rate_json(), "rate", 1).present()?;
-    // A rate without an id could belong to any of several failures.
-    if file.by_id.is_empty() && judging::read_failures(run).len() == 1 {
-        return Some(file.commonest);
+#[derive(Deserialize)]
+struct ListedRun {
+    folder: String,
+    reach: Reach,
+}
+
+/// Returns the rate with which a run of 0.8.0 or 0.9.0 began, if it then lowered that rate. Its plan has the last rate.
+pub(crate) fn first_rate(run: &RunFolder) -> Option<u32> {
+    if let Some(file) = read_json::<Value>(&run.root().join("rates.json"), "rates", 1).present() {
+        let [first, _, ..] = &file["periods"].as_array()?[..] else { return None };
+        return u32::deserialize(&first["rate_per_second"]).ok();
     }
-    file.by_id.remove(&failure.id())
-}
 
-/// Returns the planned rate and the last rate of a run of 0.8.0, which recorded a lowered rate only in a warning.
-pub(crate) fn lowered_rate(run: &RunFolder) -> Option<(u32, u32)> {
+    // 0.8.0 recorded it only in a warning.
     let document = judging::read_verdict(run)?;
     let mut warnings = document.checks.iter().flat_map(|check| &check.warnings);
-    warnings.find_map(|warning| records::migrate::lowered_rate(warning))
+    warnings.find_map(|warning| records::migrate::first_rate(warning))
 }
 
-/// Returns the names of the runs of a series of 0.8.0, which left only its page.
-pub(crate) fn runs_of_series(page: &Path) -> Option<BTreeSet<String>> {
+/// Returns the runs of a series that has no journal. One of 0.9.0 left a list in `results`, and one of 0.8.0 only its
+/// `page`. Returns `None` if there is neither.
+pub(crate) fn series(results: &Path, page: &Path) -> Result<Option<PastRuns>, Failure> {
+    let path = results.join(SERIES_LIST);
+    let unreadable = |why| Failure::usage(format!("cannot read {}: {why}", path.display()));
+    let list = match read_json::<SeriesList>(&path, "series", 1) {
+        Record::Present(list) => list,
+        Record::Unreadable(why) => return Err(unreadable(why)),
+        Record::Absent => return Ok(series_of_page(results, page)),
+    };
+
+    let mut series = PastRuns::default();
+    for ListedRun { folder, reach } in list.runs {
+        // A name from the file must not lead out of `results`.
+        if folder.contains('/') || folder.starts_with('.') {
+            return Err(unreadable(format!("`{folder}` is not the name of a run")));
+        }
+        series.runs.push(PastRun::new(RunFolder::at(&results.join(folder)), reach.failures()));
+    }
+    Ok(Some(series))
+}
+
+fn series_of_page(results: &Path, page: &Path) -> Option<PastRuns> {
     let page = std::fs::read_to_string(page).ok()?;
     let links = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next());
-    Some(links.filter_map(|link| link.strip_suffix("/report.html")).map(str::to_owned).collect())
+    let names = BTreeSet::from_iter(links.filter_map(|link| link.strip_suffix("/report.html")));
+
+    let mut series = PastRuns::default();
+    for name in names {
+        let folder = RunFolder::at(&results.join(name));
+        match judging::read_comparable_verdict(&folder) {
+            Some(document) => series.runs.push(PastRun::new(folder, &document.failures)),
+            None => series.gaps.push(format!("the verdict of the run {name} is gone")),
+        }
+    }
+    Some(series)
 }
 
 /// Returns what a run of a night has tested. Its folder replaces a journal that says nothing, or has stored ids.
@@ -57,4 +92,25 @@ pub(crate) fn reach(run: &RunFolder, of_journal: &Reach) -> Reach {
         return Reach::of(&document);
     }
     of_journal.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::verdicts::VerdictDocument;
+
+    #[test]
+    fn a_run_that_only_an_old_page_names_is_a_gap() {
+        let top = tempfile::tempdir().unwrap();
+        let page = top.path().join("series.html");
+        let links = r#"<a href="kept/report.html">1</a><a href="deleted/report.html">2</a>"#;
+        records::write_text(&page, links).unwrap();
+        let kept = RunFolder::at(&top.path().join("kept"));
+        std::fs::create_dir(kept.root()).unwrap();
+        records::write_json(&kept.verdict(), &VerdictDocument::of("kept", Vec::new())).unwrap();
+
+        let series = series(top.path(), &page).unwrap().unwrap();
+        assert_eq!(series.runs.len(), 1);
+        assert_eq!(series.gaps, ["the verdict of the run deleted is gone"]);
+    }
 }

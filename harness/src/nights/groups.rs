@@ -111,6 +111,18 @@ impl<'a> FailureGroup<'a> {
     }
 }
 
+/// Returns the id of each finding of a run, and whether the plan of its night accepts that finding.
+pub(super) fn judged_ids(night: &NightJournal, run: &RunRecord) -> BTreeSet<(String, bool)> {
+    let judge = |recorded: &RecordedFailure| {
+        let failure = &recorded.failure;
+        let seen =
+            Occurrence { night, run, recorded, failure, counted_as: &failure.signature.kind };
+        let scope = Scope::new(night.command(run), &failure.check, &night.header.plan);
+        (failure.id(), seen.entry(&scope, night).is_some())
+    };
+    run.failures.iter().map(judge).collect()
+}
+
 /// Returns the first of these findings of each run.
 pub(super) fn one_per_run<'a>(findings: &[Occurrence<'a>]) -> Vec<Occurrence<'a>> {
     let mut runs = BTreeSet::new();

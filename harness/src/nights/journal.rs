@@ -1,34 +1,35 @@
-//! `journal.jsonl`: the plan of a night, and a line for each run that has ended.
+//! The journal of a night or a series: its plan, and a line for each run that has ended.
 //!
 //! The journal is append-only, so a night that is killed loses only the runs in progress. A damaged line may have
-//! held a failure, and therefore counts as a gap. The process that writes a journal holds a lock on it.
+//! held a failure, and therefore counts as a gap. Only the process that has created a journal writes to it.
 
 use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
 use crate::args::Shard;
 use crate::batch::RunCommand;
 use crate::migrate;
+use faults::disk::Confined;
 use reader::verdicts::Verdict;
 use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{LineDamage, LineFile, Record, RunFolder, point_latest};
+use records::{LineFile, Record, RunFolder, point_latest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The format version of the journal.
-pub(crate) const FORMAT: u32 = 2;
+const FORMAT: u32 = 2;
 /// The subfolder of a night that holds its run folders.
 pub(crate) const RUNS: &str = "runs";
 /// How many earlier nights a night is usually compared with.
 pub(super) const EARLIER_NIGHTS: usize = 30;
 const JOURNAL: &str = "journal.jsonl";
+/// How the names of a series' journal and page begin. They are files, because scripts take every folder for a run.
+pub(super) const SERIES_PREFIX: &str = "series-";
 
 /// The first line of a journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,8 +40,6 @@ pub(crate) struct NightHeader {
     pub(crate) started: String,
     pub(crate) seed: Seed,
     pub(crate) shard: Shard,
-    /// The size and modification time of `harness` and of each file that the plan names.
-    pub(crate) programs: Vec<(u64, i64)>,
     /// The commit of the working directory, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
@@ -51,6 +50,9 @@ pub(crate) struct NightHeader {
     /// The causes that were measured in earlier nights, whose run folders may be deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) causes: Vec<Measurement>,
+    /// For a merged night, the starts of the attempts at its shards.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) attempts: BTreeSet<String>,
 }
 
 /// What `harness shrink` has measured in a run of a night.
@@ -65,14 +67,33 @@ pub(crate) struct Measurement {
 }
 
 impl NightHeader {
+    /// Returns the header of a whole night that starts now, and knows nothing about the tested code.
+    pub(crate) fn new(plan: &NightPlan, seed: Seed) -> Self {
+        Self {
+            night: FORMAT,
+            started: format!("{:.3}", jiff::Timestamp::now()),
+            seed,
+            shard: Shard::SINGLE,
+            commit: None,
+            files: String::new(),
+            plan: plan.without_secrets(),
+            causes: Vec::new(),
+            attempts: BTreeSet::new(),
+        }
+    }
+
     /// Returns whether both headers describe the same set of runs, ignoring the shard number.
     pub(crate) fn has_same_runs(&self, other: &Self) -> bool {
         (&self.plan, self.seed, self.shard.count) == (&other.plan, other.seed, other.shard.count)
     }
 
-    /// Returns the name of the night's folder. Names sort by time.
+    /// Returns the start as a part of a name. Such names sort by time.
+    fn stamp(&self) -> String {
+        self.started.replace(['-', ':', 'Z'], "").replace('.', "-")
+    }
+
     fn folder_name(&self) -> String {
-        let time = self.started.replace(['-', ':', 'Z'], "");
+        let time = self.stamp();
         let name = match self.shard {
             Shard::SINGLE => format!("{time}-{}", self.plan.name),
             Shard { number, count } => format!("{time}-{}-{number}-of-{count}", self.plan.name),
@@ -86,8 +107,6 @@ impl NightHeader {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum JournalLine {
     Run(Box<RunRecord>),
-    /// How much of the time budget has been spent.
-    Spent(Duration),
     /// Why a part of the plan was not tested.
     Gap(String),
     /// No further run will be started.
@@ -100,10 +119,9 @@ pub(crate) struct NightJournal {
     pub(crate) folder: PathBuf,
     pub(crate) header: NightHeader,
     pub(crate) runs: Vec<RunRecord>,
-    pub(crate) spent: Duration,
     pub(crate) gaps: BTreeSet<String>,
     pub(crate) has_ended: bool,
-    /// Whether these are the runs of a series. Their folders lie directly in `folder`, and the journal is never written.
+    /// Whether these are the runs of a series. Their folders lie directly in `folder`.
     pub(super) is_series: bool,
 }
 
@@ -113,7 +131,6 @@ impl NightJournal {
             folder,
             header,
             runs: Vec::new(),
-            spent: Duration::ZERO,
             gaps: BTreeSet::new(),
             has_ended: false,
             is_series: false,
@@ -125,8 +142,32 @@ impl NightJournal {
         &self.header.plan.combinations[run.id.combination].command
     }
 
-    pub(super) fn run_folder(&self, run: &RunRecord) -> RunFolder {
-        RunFolder::at(&self.folder.join(self.relative_folder(run)))
+    /// Returns the [setup](RunCommand::setup) of a run.
+    pub(super) fn setup(&self, run: &RunRecord) -> String {
+        self.setup_with(run, run.faults.as_deref())
+    }
+
+    /// Returns the setup that a run would have had with these steered `faults`.
+    pub(super) fn setup_with(&self, run: &RunRecord, faults: Option<&str>) -> String {
+        let more = (faults, run.lowered_rates.last(), run.has_slower_timers, &run.unavailable);
+        self.command(run).setup(&format!("{more:?}"))
+    }
+
+    /// Returns the path of the journal's file.
+    pub(super) fn path(&self) -> PathBuf {
+        match self.is_series {
+            true => self.folder.join(format!("{SERIES_PREFIX}{}.jsonl", self.header.stamp())),
+            false => self.folder.join(JOURNAL),
+        }
+    }
+
+    /// Returns the folder that holds the folders of the runs.
+    pub(super) fn runs_folder(&self) -> PathBuf {
+        if self.is_series { self.folder.clone() } else { self.folder.join(RUNS) }
+    }
+
+    pub(crate) fn run_folder(&self, run: &RunRecord) -> RunFolder {
+        RunFolder::at(&self.runs_folder().join(&run.folder))
     }
 
     /// Returns the path from the page to the folder of a run.
@@ -183,24 +224,15 @@ impl NightJournal {
         folder.join(JOURNAL).is_file()
     }
 
-    /// Returns the time since the last line was written.
-    pub(crate) fn idle_time(&self) -> Duration {
-        let written = self.folder.join(JOURNAL).metadata().and_then(|file| file.modified());
-        written.ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
-    }
-
+    /// Reads the journal of the night in `folder`.
     pub(crate) fn read(folder: &Path) -> Result<Self, Failure> {
-        let (mut journal, damage) = Self::read_whole_lines(folder)?;
-        journal.add_gap_for(&damage);
-        Ok(journal)
+        Self::read_file(&folder.join(JOURNAL))
     }
 
-    /// Returns what the whole lines say, and which lines were skipped.
-    fn read_whole_lines(folder: &Path) -> Result<(Self, LineDamage), Failure> {
-        let path = folder.join(JOURNAL);
+    pub(super) fn read_file(path: &Path) -> Result<Self, Failure> {
         let unreadable =
             |why: &str| Failure::usage(format!("cannot read {}: {why}", path.display()));
-        let file = LineFile::new(path.clone(), "night", FORMAT);
+        let file = LineFile::new(path.to_owned(), "night", FORMAT);
         let mut lines = match file.readable_from(migrate::journal::OLDEST_FORMAT).open() {
             Record::Present(lines) => lines,
             Record::Absent => return Err(unreadable("there is no such file")),
@@ -217,8 +249,12 @@ impl NightJournal {
         let header = NightHeader::deserialize(&stored_header)
             .map_err(|error| unreadable(&format!("its first line is damaged: {error}")))?;
 
-        let mut journal = Self::new(folder.to_owned(), header);
+        let mut journal = Self::new(path.parent().unwrap_or(path).to_owned(), header);
+        journal.is_series = !path.ends_with(JOURNAL);
         while let Some(mut stored) = lines.next_value::<Value>() {
+            if migrate::journal::is_obsolete(&stored) {
+                continue;
+            }
             migrate::journal::line(&mut stored, &stored_header);
             match JournalLine::deserialize(stored) {
                 Ok(JournalLine::Run(run)) if !journal.can_have(&run) => {
@@ -228,7 +264,10 @@ impl NightJournal {
                 Err(error) => lines.reject(&error.to_string()),
             }
         }
-        Ok((journal, lines.damage().clone()))
+
+        let gap = |problem| format!("a run may be missing, because the journal {problem}");
+        journal.gaps.extend(lines.damage().problem().map(gap));
+        Ok(journal)
     }
 
     /// Returns whether a run is in the plan, its folder is a plain name, and it has a failure if it is invalid.
@@ -240,15 +279,9 @@ impl NightJournal {
             && (run.verdict != Verdict::Unknown || !run.doubts.is_empty())
     }
 
-    fn add_gap_for(&mut self, damage: &LineDamage) {
-        let gap = |problem| format!("a run may be missing, because {JOURNAL} {problem}");
-        self.gaps.extend(damage.problem().map(gap));
-    }
-
     fn apply(&mut self, line: JournalLine) {
         match line {
             JournalLine::Run(record) => self.runs.push(*record),
-            JournalLine::Spent(spent) => self.spent = spent,
             JournalLine::Gap(why) => drop(self.gaps.insert(why)),
             JournalLine::End => self.has_ended = true,
         }
@@ -279,38 +312,34 @@ pub(crate) fn subfolders(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// A journal that this process has locked.
+/// A journal that this process has created.
 pub(crate) struct JournalWriter {
     pub(crate) journal: NightJournal,
     file: File,
 }
 
 impl JournalWriter {
-    /// Starts an empty journal in its folder within `results`.
+    /// Starts the journal of a night, in its folder within `results`. It replaces one with the same name and start.
     pub(crate) fn create(results: &Path, header: NightHeader) -> Result<Self, Failure> {
         let name = header.folder_name();
-        let folder = results.join(&name);
-        let file = lock(&folder)?;
-        let journal = NightJournal::new(folder.clone(), header).with_causes(results);
-        let written = file.set_len(0).and_then(|()| write_line(&file, &journal.header));
-        written.map_err(unwritable(&folder))?;
+        let journal = NightJournal::new(results.join(&name), header).with_causes(results);
+        let writer = Self::start(journal)?;
         point_latest(results, &name)?;
-        Ok(Self { journal, file })
+        Ok(writer)
     }
 
-    /// Continues the journal in `folder` after its last complete line.
-    pub(crate) fn resume(folder: &Path) -> Result<Self, Failure> {
-        let file = lock(folder)?;
-        let (mut journal, mut damage) = NightJournal::read_whole_lines(folder)?;
-        // The run of a torn line is played again, so it leaves no gap.
-        if let Some(torn) = damage.torn.take() {
-            file.set_len(torn.offset).map_err(unwritable(folder))?;
-        }
-        journal.add_gap_for(&damage);
+    /// Starts the journal of a series, beside its runs in `results`.
+    pub(crate) fn create_series(results: &Path, header: NightHeader) -> Result<Self, Failure> {
+        Self::start(NightJournal { is_series: true, ..NightJournal::new(results.into(), header) })
+    }
 
-        if let (Some(results), Some(name)) = (folder.parent(), folder.file_name()) {
-            point_latest(results, &name.to_string_lossy())?;
-        }
+    fn start(journal: NightJournal) -> Result<Self, Failure> {
+        let create = || {
+            fs::create_dir_all(&journal.folder)?;
+            let file = Confined::entry(&journal.path()).create()?;
+            write_line(&file, &journal.header).map(|()| file)
+        };
+        let file = create().map_err(unwritable(&journal.folder))?;
         Ok(Self { journal, file })
     }
 
@@ -321,27 +350,6 @@ impl JournalWriter {
     }
 }
 
-/// Opens or creates the journal in `folder` for appending. Fails if another process has locked it.
-fn lock(folder: &Path) -> Result<File, Failure> {
-    let open = |()| {
-        File::options()
-            .create(true)
-            .append(true)
-            .custom_flags(libc::O_NOFOLLOW)
-            .open(folder.join(JOURNAL))
-    };
-    let file = fs::create_dir_all(folder).and_then(open).map_err(unwritable(folder))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(unwritable(folder)(error)),
-        Err(TryLockError::WouldBlock) => Err(Failure::usage(format!(
-            "another process is running the night {}",
-            folder.display()
-        ))
-        .hint("wait for it, or choose another folder with `--results`")),
-    }
-}
-
 fn write_line(mut file: &File, value: &impl Serialize) -> io::Result<()> {
     file.write_all((serde_json::to_string(value)? + "\n").as_bytes())
 }
@@ -349,7 +357,7 @@ fn write_line(mut file: &File, value: &impl Serialize) -> io::Result<()> {
 pub(crate) fn unwritable(folder: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| {
         Failure::environment(format!("cannot write to {}: {error}", folder.display()))
-            .hint("`--results DIR` puts nights elsewhere")
+            .hint("`--results DIR` puts the results elsewhere")
     }
 }
 
@@ -360,20 +368,15 @@ mod tests {
     const HEADER: &str = r#"{"night":2,"started":"2026-01-01T02:00:00.000Z","seed":"1","shard":{"number":1,"count":1},"programs":[],"plan":{"name":"plan","budget":null,"combinations":[]}}"#;
 
     #[test]
-    fn a_damaged_line_is_a_gap_and_a_torn_one_is_until_the_night_resumes() {
+    fn a_damaged_line_and_a_torn_one_are_gaps() {
         let results = tempfile::tempdir().unwrap();
         let folder = results.path().join("night");
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join(JOURNAL), format!("{HEADER}\n{{\"run\0\n\"end\"\n{{\"ru")).unwrap();
-        let gap = |journal: NightJournal| Vec::from_iter(journal.gaps).concat();
 
         let journal = NightJournal::read(&folder).unwrap();
         assert!(journal.has_ended, "the line after the damage counts");
-        let before = gap(journal);
-        assert!(before.contains("line 2") && before.contains("line 4"), "{before}");
-
-        let resumed = gap(JournalWriter::resume(&folder).unwrap().journal);
-        assert!(resumed.contains("line 2") && !resumed.contains("line 4"), "{resumed}");
-        assert_eq!(gap(NightJournal::read(&folder).unwrap()), resumed);
+        let gap = Vec::from_iter(journal.gaps).concat();
+        assert!(gap.contains("line 2") && gap.contains("line 4"), "{gap}");
     }
 }

@@ -1,12 +1,18 @@
 //! Merges the shards of a night into a new folder. The shards are not modified.
+//!
+//! A shard may have been started several times. The failures of all these attempts count, but the passes of only one.
 
+use super::execution::pass_moments;
+use super::groups::judged_ids;
 use super::journal::{
-    JournalLine, JournalWriter, NightHeader, NightJournal, RUNS, subfolders, unwritable,
+    JournalLine, JournalWriter, NightHeader, NightJournal, subfolders, unwritable,
 };
+use super::plan::{RunId, short_hash};
+use super::record::RunRecord;
 use crate::args::Shard;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
-use records::moments::{merge_shared, usual_shared_file};
+use reader::verdicts::Verdict;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,172 +27,223 @@ pub(crate) fn merge(
     results: &Path,
     quiet: bool,
 ) -> Result<NightJournal, Failure> {
-    let shards = read_shards(paths, results)?;
-    let Some(first) =
-        shards.values().map(|shard| &shard.header).min_by_key(|header| &header.started)
-    else {
+    // A whole night that was killed has only its journal, and lacks its pages.
+    if let [path] = paths
+        && let Ok(night) = NightJournal::read(path)
+        && night.header.shard == Shard::SINGLE
+    {
+        return Ok(night);
+    }
+
+    let attempts = read_attempts(paths, results)?;
+    let Some(first) = attempts.first() else {
         return Err(Failure::usage("these folders contain no shard of a night").hint(
             "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
         ));
     };
+    let count = first.header.shard.count;
+    let counted =
+        Vec::from_iter((1..=count).filter_map(|number| counted_attempt(&attempts, number)));
 
-    let count = first.shard.count;
-    let mut header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
-    let has_other_files = shards.values().any(|shard| shard.header.files != first.files);
-    if shards.values().any(|shard| shard.header.commit != first.commit) {
-        announce(false, "Warning", "the shards tested different commits, so the night names none");
-        header.commit = None;
-    } else if has_other_files {
-        announce(false, "Warning", "the shards tested different files, programs or libraries");
+    let mut header = merged_header(&attempts, &counted);
+    let earlier =
+        NightJournal::similar(results, &header).find(|night| is_same_night(night, &header));
+    let others = attempts.iter().chain(&earlier);
+    let runs = choose_runs(&counted, others);
+    if let Some(earlier) = &earlier {
+        refuse_to_lose_runs(earlier, &runs)?;
+        header.started.clone_from(&earlier.header.started);
+        header.attempts.extend(earlier.header.attempts.iter().cloned());
     }
 
-    // The builds of one commit differ between machines, but have the same source lines. A command that compiles the
-    // server has the same files in two commits.
-    let commits = shards.values().filter_map(|shard| shard.header.commit.as_ref());
-    let has_other_commits = BTreeSet::from_iter(commits).len() > 1;
-    if has_other_commits || (has_other_files && header.commit.is_none()) {
-        header.files.clear();
-    }
-
-    let total_runs = shards.values().map(|shard| shard.runs.len()).sum();
-    refuse_to_lose_runs(results, &header, total_runs)?;
     let mut writer = JournalWriter::create(results, header)?;
-    // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
+    for gap in gaps(&attempts, &counted, count) {
+        writer.append(JournalLine::Gap(gap))?;
+    }
+    for attempt in &attempts {
+        announce(quiet, "Merging", &attempt.folder.display().to_string());
+        pass_moments(&attempt.folder, results);
+    }
+    for (attempt, run) in runs {
+        append_run(&mut writer, attempt, run)?;
+    }
     writer.append(JournalLine::End)?;
-
-    // If a machine has not run tonight, its folder may still hold the shard of an earlier night.
-    if has_other_commits {
-        let why = "the shards tested different commits, so no commit had all runs";
-        writer.append(JournalLine::Gap(why.to_owned()))?;
-    }
-
-    for number in 1..=count {
-        let Some(shard) = shards.get(&number) else {
-            writer.append(JournalLine::Gap(format!("shard {number}/{count} is missing")))?;
-            continue;
-        };
-
-        announce(quiet, "Merging", &shard.folder.display().to_string());
-        for gap in &shard.gaps {
-            writer.append(JournalLine::Gap(gap.clone()))?;
-        }
-        if !shard.has_ended {
-            writer.append(JournalLine::Gap(format!("shard {number}/{count} did not finish")))?;
-        }
-        append_runs(&mut writer, shard, number)?;
-        merge_moments(results, shard);
-    }
     Ok(writer.journal)
 }
 
-/// Adds what a shard has learned to the memory of later nights. No verdict depends on that.
-fn merge_moments(results: &Path, shard: &NightJournal) {
-    let Some(of_shard) = shard.folder.parent().map(usual_shared_file) else { return };
-    if let Err(error) = merge_shared(&usual_shared_file(results), &of_shard) {
-        let text = format!("later nights will not know what this shard has learned: {error}");
-        announce(false, "Warning", &text);
-    }
+/// Returns the attempt at a shard whose passes count. That is the last one, unless only an earlier attempt on the same
+/// code has finished.
+fn counted_attempt(attempts: &[NightJournal], number: usize) -> Option<&NightJournal> {
+    let mut of_shard = attempts.iter().filter(|attempt| attempt.header.shard.number == number);
+    let last = of_shard.clone().next_back()?;
+    let has_same_code = |other: &NightHeader| {
+        (&other.files, &other.commit) == (&last.header.files, &last.header.commit)
+    };
+    of_shard.rfind(|attempt| attempt.has_ended && has_same_code(&attempt.header)).or(Some(last))
 }
 
-/// Fails if an earlier merge of this night, which the new merge would overwrite, has more than `total_runs` runs.
+fn merged_header(attempts: &[NightJournal], counted: &[&NightJournal]) -> NightHeader {
+    let tested = &counted[0].header;
+    let mut header = NightHeader { shard: Shard::SINGLE, ..tested.clone() };
+    header.started.clone_from(&attempts[0].header.started);
+    header.attempts = attempts.iter().map(|attempt| attempt.header.started.clone()).collect();
+
+    if counted.iter().any(|shard| shard.header.commit != tested.commit) {
+        announce(false, "Warning", "the shards tested different commits, so the night names none");
+        header.commit = None;
+    } else if counted.iter().any(|shard| shard.header.files != tested.files) {
+        announce(false, "Warning", "the shards tested different files, programs or libraries");
+    }
+    header
+}
+
+/// Returns whether `night` is an earlier merge of the night with this `header`, which the new merge replaces.
+fn is_same_night(night: &NightJournal, header: &NightHeader) -> bool {
+    let shares_attempt = header.attempts.contains(&night.header.started)
+        || !header.attempts.is_disjoint(&night.header.attempts);
+    shares_attempt && night.header.has_same_runs(header)
+}
+
+/// Returns why parts of a night of `count` shards were not tested.
+fn gaps(attempts: &[NightJournal], counted: &[&NightJournal], count: usize) -> BTreeSet<String> {
+    // A damaged line of any attempt may have held a failure.
+    let mut gaps = BTreeSet::from_iter(attempts.iter().flat_map(|attempt| attempt.gaps.clone()));
+    for number in 1..=count {
+        match counted.iter().find(|shard| shard.header.shard.number == number) {
+            None => gaps.insert(format!("shard {number}/{count} is missing")),
+            Some(shard) if shard.has_ended => continue,
+            Some(_) => gaps.insert(format!("shard {number}/{count} did not finish")),
+        };
+    }
+
+    // If a machine has not run tonight, its folder may still hold the shard of an earlier night.
+    let commits = counted.iter().filter_map(|shard| shard.header.commit.as_ref());
+    if BTreeSet::from_iter(commits).len() > 1 {
+        gaps.insert("the shards tested different commits, so no commit had all runs".to_owned());
+    }
+    gaps
+}
+
+/// Returns the runs of the merged night, each with its attempt.
+///
+/// A planned run that failed or was suspicious in any attempt does not count as a pass. It counts a second time only if
+/// another attempt at it has found something else.
+fn choose_runs<'a>(
+    counted: &[&'a NightJournal],
+    others: impl Iterator<Item = &'a NightJournal>,
+) -> Vec<(&'a NightJournal, &'a RunRecord)> {
+    let runs_of = |night: &'a NightJournal| night.runs.iter().map(move |run| (night, run));
+    let mut chosen = Vec::new();
+    let mut found: BTreeMap<RunId, BTreeSet<_>> = BTreeMap::new();
+    for (night, run) in counted.iter().copied().chain(others).flat_map(runs_of) {
+        let suspicious = run.doubts.iter().filter(|doubt| doubt.subject().is_none());
+        let mut own = judged_ids(night, run);
+        own.extend(suspicious.map(|doubt| (doubt.id.clone(), false)));
+        // A run that could not be judged has found nothing.
+        if run.verdict == Verdict::Error || own.is_empty() {
+            continue;
+        }
+
+        let known = found.entry(run.id).or_default();
+        if !own.is_subset(known) {
+            known.append(&mut own);
+            chosen.push((night, run));
+        }
+    }
+
+    let all_counted = counted.iter().copied().flat_map(runs_of);
+    chosen.extend(all_counted.filter(|(_, run)| !found.contains_key(&run.id)));
+    chosen.sort_by_key(|(_, run)| run.id);
+    chosen
+}
+
+/// Fails if the `earlier` merge of this night has a run that the new one lacks.
 fn refuse_to_lose_runs(
-    results: &Path,
-    header: &NightHeader,
-    total_runs: usize,
+    earlier: &NightJournal,
+    runs: &[(&NightJournal, &RunRecord)],
 ) -> Result<(), Failure> {
-    for night in NightJournal::similar(results, header) {
-        let is_same = night.header.started == header.started && night.header.has_same_runs(header);
-        if is_same && night.runs.len() > total_runs {
-            let text = format!("{} already has more runs of this night", night.folder.display());
-            let hint = "name all shards, or another folder with `--results`";
-            return Err(Failure::usage(text).hint(hint));
-        }
+    let ids = BTreeSet::from_iter(runs.iter().map(|(_, run)| run.id));
+    if earlier.runs.iter().all(|run| ids.contains(&run.id)) {
+        return Ok(());
     }
-    Ok(())
+    let text = format!("{} already has more runs of this night", earlier.folder.display());
+    Err(Failure::usage(text).hint("name all shards, or another folder with `--results`"))
 }
 
-/// Appends the runs of shard `number` to the merged journal, and links their folders. A run whose folder is gone names none.
-fn append_runs(
+/// Appends a run to the merged journal, and links its folder. A run whose folder is gone names none.
+fn append_run(
     writer: &mut JournalWriter,
-    shard: &NightJournal,
-    number: usize,
+    attempt: &NightJournal,
+    run: &RunRecord,
 ) -> Result<(), Failure> {
-    let runs = writer.journal.folder.join(RUNS);
-    for mut record in shard.runs.iter().cloned() {
-        let source = shard.folder.join(RUNS).join(&record.folder);
-        if record.folder.is_empty() || !source.is_dir() {
-            record.folder.clear();
-        } else {
-            // Runs of two shards may have started in the same second with the same seed.
-            record.folder += &format!("-shard-{number}");
-            link_tree(&source, &runs.join(&record.folder)).map_err(unwritable(&runs))?;
-        }
-        writer.append(JournalLine::Run(Box::new(record)))?;
+    let mut record = run.clone();
+    let source = attempt.run_folder(run);
+    if record.folder.is_empty() || !source.root().is_dir() {
+        record.folder.clear();
+    } else if attempt.header.shard != Shard::SINGLE {
+        // Runs of two attempts may have started in the same second with the same seed.
+        let attempt_id = short_hash(&attempt.header.started);
+        record.folder += &format!("-shard-{}-{attempt_id}", attempt.header.shard.number);
+        let target = writer.journal.run_folder(&record);
+        link_tree(source.root(), target.root()).map_err(unwritable(target.root()))?;
     }
-    Ok(())
+    writer.append(JournalLine::Run(Box::new(record)))
 }
 
-/// Reads the shards in and below `paths`, keyed by shard number. Skips damaged shards, copies, and whole nights in
-/// `results`. Fails on any other whole night, and on shards that do not belong together.
-fn read_shards(
-    paths: &[PathBuf],
-    results: &Path,
-) -> Result<BTreeMap<usize, NightJournal>, Failure> {
+/// Reads the attempts in and below `paths`, the oldest first. Skips damaged ones, copies, and whole nights in `results`.
+/// Fails on any other whole night, and on shards that do not belong together.
+fn read_attempts(paths: &[PathBuf], results: &Path) -> Result<Vec<NightJournal>, Failure> {
     let mut folders = BTreeSet::new();
     for path in paths {
         let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
         find_nights(fs::canonicalize(path).map_err(unreadable)?, DEPTH, &mut folders);
     }
 
-    let mut shards: BTreeMap<usize, NightJournal> = BTreeMap::new();
+    let mut attempts: Vec<NightJournal> = Vec::new();
     for folder in folders {
         // A damaged shard counts as missing, and must not hide the failures in the others.
-        let Ok(shard) = NightJournal::read(&folder)
+        let Ok(attempt) = NightJournal::read(&folder)
             .inspect_err(|failure| announce(false, "Warning", &failure.message))
         else {
             continue;
         };
 
-        // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
-        let is_earlier = fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results));
-        if shard.header.shard == Shard::SINGLE && !is_earlier {
-            return Err(Failure::usage(format!(
-                "{} is a whole night, not a shard",
-                folder.display()
-            ))
-            .hint("name only the folders of `harness nightly --shard I/N`"));
+        if attempt.header.shard == Shard::SINGLE {
+            // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
+            if fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results)) {
+                continue;
+            }
+            let text = format!("{} is a whole night, not a shard", folder.display());
+            let hint = "name only the folders of `harness nightly --shard I/N`";
+            return Err(Failure::usage(text).hint(hint));
         }
 
-        // An upload may turn the link `latest` into a second copy of a shard.
+        if let Some(first) = attempts.first() {
+            require_same_night(first, &attempt)?;
+        }
+        // An upload may turn the link `latest` into a second copy of an attempt.
         let is_copy =
-            |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;
-        if shard.header.shard == Shard::SINGLE || shards.values().any(is_copy) {
-            continue;
+            |other: &NightJournal| other.header == attempt.header && other.runs == attempt.runs;
+        if !attempts.iter().any(is_copy) {
+            attempts.push(attempt);
         }
-
-        for other in shards.values() {
-            require_same_night(other, &shard)?;
-        }
-        shards.insert(shard.header.shard.number, shard);
     }
-    Ok(shards)
+    attempts.sort_by(|a, b| a.header.started.cmp(&b.header.started));
+    Ok(attempts)
 }
 
-/// Fails unless the journals are two different shards of the same night.
 fn require_same_night(other: &NightJournal, shard: &NightJournal) -> Result<(), Failure> {
-    if other.header.has_same_runs(&shard.header) && other.header.shard != shard.header.shard {
-        return Ok(());
-    }
     let why = match (&other.header, &shard.header) {
+        (a, b) if a.has_same_runs(b) => return Ok(()),
         (a, b) if a.plan != b.plan => "their plans differ",
         (a, b) if a.seed != b.seed => "their `--seed` differs",
-        (a, b) if a.shard == b.shard => "they are the same shard",
         _ => "their numbers of shards differ",
     };
     let current = shard.folder.display();
     let other = other.folder.display();
     let text = format!("{other} and {current} are not two parts of one night: {why}");
-    Err(Failure::usage(text).hint("`DIR/latest` names only the newest shard in a folder"))
+    Err(Failure::usage(text)
+        .hint("give the shards of each night a `--results` folder of their own"))
 }
 
 fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {

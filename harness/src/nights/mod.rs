@@ -1,12 +1,12 @@
 //! Executes a batch of runs (a night), and summarizes it on one page.
 //!
-//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
-//! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
-//! several shards. `summary` is computed from journals alone. `known` says which findings the plan accepts, and `doubts`
+//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes one shard: `runs`
+//! gives each run its command, and appends a `record` of it to a `journal`. `merge` joins the journals of all attempts
+//! at the shards. `summary` is computed from journals alone. `known` says which findings the plan accepts, and `doubts`
 //! which doubts stay open; these two decide the verdict. `groups` collects the findings of each failure, `counts` says
 //! how often it occurred, `shared` what its runs have in common, and `rows` gives it a status. `html` and `formats`
-//! render the summary. `hunt` is a night that looks for the seeded bugs, and `series` summarizes the runs of `--count`
-//! as a night of one command.
+//! render the summary. `hunt` is a night that looks for the seeded bugs, and a `series` is a night of one command.
+//! `past` lists the runs of a night or a series for `retest`.
 //!
 //! `entry` is an entry of `[[known]]`, and `proposal` writes one.
 //!
@@ -24,19 +24,19 @@ pub(crate) mod hunt;
 pub(crate) mod journal;
 mod known;
 pub(crate) mod merge;
+pub(crate) mod past;
 pub(crate) mod plan;
 pub(crate) mod plan_file;
 mod proposal;
 pub(crate) mod record;
 mod rows;
+pub(crate) mod runs;
 pub(crate) mod series;
 mod shared;
 mod summary;
 
 #[cfg(test)]
 mod tests;
-
-pub(crate) use counts::trials;
 
 use crate::args::OutputArgs;
 use journal::NightJournal;

@@ -55,7 +55,7 @@ pub(crate) struct RunRecord {
     /// The value of `--faults`, if the night has steered the run away from some classes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) faults: Option<String>,
-    /// The rates that the run tried in turn, if it lowered its rate.
+    /// Empty unless the default rate was too high. The last entry is the rate that the run had.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lowered_rates: Vec<u32>,
     /// Whether the run gave up the timers of fast rounds, because the machine was too busy.
@@ -117,6 +117,10 @@ impl RunRecord {
 
         let plan = folder.as_ref().and_then(|folder| read_plan(folder).ok());
         let nodes = plan.as_ref().map(|plan| plan.nodes);
+        // The command of a replay has no seed.
+        let seed = command.value("seed").map(str::to_owned);
+        let seed = seed.or(plan.as_ref().map(|plan| plan.seed.to_string()));
+        let slowed = plan.iter().filter(|plan| plan.pacing.has_lower_rate);
 
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = Vec::from_iter(
@@ -145,15 +149,15 @@ impl RunRecord {
 
         Self {
             id,
-            seed: command.value("seed").unwrap_or_default().to_owned(),
+            seed: seed.unwrap_or_default(),
             folder: document.run.clone(),
             system: system(command),
             nodes,
             verdict: document.verdict,
             headline: explanation::headline(document),
             faults: None,
-            lowered_rates: Vec::new(),
-            has_slower_timers: false,
+            lowered_rates: slowed.map(|plan| plan.rate_per_second).collect(),
+            has_slower_timers: plan.as_ref().is_some_and(|plan| plan.pacing.has_slower_timers),
             failures: recorded_failures(found, document, workload, &receipts),
             logged: BTreeMap::new(),
             doubts,

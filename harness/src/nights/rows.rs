@@ -328,6 +328,11 @@ impl<'a> FailureRow<'a> {
         }
         let last = self.nights[self.episode.last].label();
         let since = &self.nights[self.episode.last + 1..];
+        if since.iter().all(|night| night.runs == 0) {
+            return format!(
+                "last seen in {last}; no later run counts, because none had the flags of a run that failed"
+            );
+        }
         let passes = count(passed(since) as u64, "run");
         let text = format!("last seen in {last}; since then, {passes} tested for it and passed");
         if self.episode.gone.is_some() { text } else { text + ", which may be luck" }

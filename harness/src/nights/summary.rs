@@ -357,10 +357,8 @@ fn untested_parts(
 ) -> Vec<String> {
     let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
     if !journal.has_ended {
-        gaps.push(format!(
-            "the night was interrupted; the same command with `--seed {}` resumes it",
-            journal.header.seed
-        ));
+        let noun = if journal.is_series { "series" } else { "night" };
+        gaps.push(format!("the {noun} was interrupted"));
     }
     let first_runs = planned.iter().filter(|run| run.repetition == 0);
     let untested = first_runs.filter(|run| combinations[run.combination].runs.is_empty()).count();

@@ -1,7 +1,7 @@
 //! Executes the runs of one command line, and shows them in the terminal.
 //!
 //! `planning` makes the plan. `single` gives one run its folder and hands it to the engine or the emulator. `series`
-//! repeats that with further seeds, and is summarized like a night.
+//! repeats that with further seeds, as a night of one command.
 //! `retest` replays failed runs until it can say whether their failures are fixed.
 
 mod planning;
@@ -12,6 +12,5 @@ mod single;
 mod tests;
 
 pub(crate) use planning::first_plan;
-pub(crate) use retest::{PlaySettings, measure_rate, retest_run, retest_series};
 pub(crate) use series::run_series;
 pub(crate) use single::run_single;

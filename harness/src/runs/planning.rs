@@ -35,11 +35,11 @@ pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     Plan::resolve_for(&args.request, seed, subject)
 }
 
-/// Reads the plan of the run at `path`, adapts it to `args`, checks it, and announces which files it tests.
+/// Reads the plan of the run at `path`, and adapts it to `args`.
 ///
 /// The plan uses the system's files in `checkout`, which must have them. Without one, it uses those of the current
 /// checkout, or else those of the original run.
-pub(super) fn replay_plan(
+pub(super) fn recorded_plan(
     args: &RunArgs,
     path: &Path,
     checkout: Option<&Path>,
@@ -71,7 +71,16 @@ pub(super) fn replay_plan(
     if let Some(hosts) = &args.request.hosts {
         plan.move_to(hosts)?;
     }
+    Ok(plan)
+}
 
+/// Like [`recorded_plan`], but also checks the plan, and announces which files it tests.
+pub(super) fn replay_plan(
+    args: &RunArgs,
+    path: &Path,
+    checkout: Option<&Path>,
+) -> Result<Plan, Failure> {
+    let mut plan = recorded_plan(args, path, checkout)?;
     if plan.containers.is_some() {
         terminal::announce(args.output.quiet, "Reading", &plan.system);
     }
@@ -87,7 +96,7 @@ pub(super) fn replay_plan(
     Ok(plan)
 }
 
-/// Points the `plan` of the run in `folder` to the system's files, as [`replay_plan`] describes.
+/// Points the `plan` of the run in `folder` to the system's files, as [`recorded_plan`] describes.
 fn locate_files(
     plan: &mut Plan,
     folder: &RunFolder,

@@ -1,80 +1,61 @@
-//! Executes a series of runs. With `--jobs`, the runs of a series are child processes.
+//! Executes a series of runs, as a night of one command.
 //!
 //! Each run has its own folder and the next seed. The worst exit code wins, so a violation is never hidden by a later
-//! run. An interruption ends the series, even if it arrives between two runs. With `--until-failure`, the first run
-//! that is invalid or could not be judged ends the series too. After a failure, some runs leave out classes of faults
-//! ([`Steering`]), and the series ends with the failures and the page of a night ([`SeriesJournal`]).
+//! run. With `--until-failure`, the first run that is invalid or could not be judged ends the series.
 
-use super::single::{FinishedRun, announce, announce_settings, context, execute_adapting};
+use super::single::{announce, context};
 use crate::args::RunArgs;
-use crate::batch::{Jobs, RunCommand, RunEnd, RunPool, SeriesTrials, Steering, failed_code};
-use crate::engine::{RunResult, Signals};
+use crate::batch::{
+    Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, RunRow, Steering, drive, failed_code,
+    trials,
+};
+use crate::engine::Signals;
 use crate::exact;
-use crate::nights::series::{SeriesCounts, SeriesJournal};
-use history::shell_word;
+use crate::nights::journal::{JournalLine, JournalWriter, NightHeader};
+use crate::nights::plan::RunId;
+use crate::nights::record::RunRecord;
+use crate::nights::runs::{NightRuns, StartedRun};
+use crate::nights::series::{self, SeriesCounts};
 use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, Terminal, status, summary};
+use reader::output::terminal::{self, Terminal, summary};
 use reader::verdicts::VerdictDocument;
-use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
-use records::values::seed::Seed;
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
 use serde::Serialize;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
-
-/// How soon a series passes a signal on to its child processes.
-const SIGNAL_DELAY: Duration = Duration::from_millis(200);
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
-    // Open the replayed run now, because its path may be the link `latest`, which the first run changes.
-    let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
-    let steering =
-        if original.is_some() { Steering::default() } else { Steering::new(&args.request, first) };
-    // The page only shows the command, so arguments that a child process could not get are no error.
-    let command = RunCommand::of_series(std::env::args_os()).unwrap_or_default();
-
-    let mut series = Series {
-        args,
-        first,
-        signals,
-        worst: Exit::Valid,
-        screen: Arc::new(Terminal::for_series(args.output.quiet)),
-        steering,
-        has_steered: false,
-        journal: SeriesJournal::new(first.system().name(), &command, first.seed, &args.results),
-        trials: SeriesTrials::new(original.as_ref(), args.work_limit().is_some()),
-        original,
-    };
-
-    announce(first, &series.screen);
-    series.announce_first_settings();
-    series.screen.release_warnings(true);
-    if args.jobs > 1 {
-        series.run_in_parallel()?
-    } else {
-        series.run_in_turn()?
+    let is_quiet = args.output.quiet;
+    let is_series = true;
+    announce(first, &Terminal::new(is_quiet), is_series);
+    if let Some(mut text) = first.chosen_settings(&args.request) {
+        if args.replay.is_none() {
+            text += " (for run 1; each seed chooses again)";
+        }
+        terminal::announce(is_quiet, "Choosing", &text);
     }
 
-    let Series { mut worst, mut journal, .. } = series;
+    let mut campaign = Series::new(args, first)?;
+    drive(&mut campaign, &mut Jobs::at_most(args.jobs.into()), signals, is_quiet)?;
+    let Series { mut worst, mut runs, decisive, .. } = campaign;
+
     if signals.any() {
         worst = worst.worse(Exit::Interrupted);
-        journal.interrupt(args.count);
+    } else {
+        runs.writer.append(JournalLine::End)?;
     }
-    let text = journal.publish(&Style::stdout());
-    Ok(if args.output.json { worst } else { terminal::print(&text, worst) })
-}
+    // Other runs may have started after the one that ended the series.
+    if let Some(name) = decisive.filter(|name| !name.is_empty())
+        && let Err(error) = point_latest(&args.results, &name)
+    {
+        terminal::failure(&error.into());
+    }
 
-/// One run of a series.
-struct SeriesRun {
-    /// Counts from 0.
-    number: u64,
-    /// The value of `--faults`, if the run leaves out classes.
-    faults: Option<String>,
-    /// The words that come first after `--`, in place of drawn ones.
-    settings: Vec<String>,
+    let text = series::publish(runs.journal(), &Style::stdout());
+    Ok(if args.output.json { worst } else { terminal::print(&text, worst) })
 }
 
 /// A line of `--json`. Readers expect a verdict in every line, so the counts have no line of their own.
@@ -85,24 +66,51 @@ struct JsonLine<'a> {
     series: SeriesCounts,
 }
 
-/// A series in progress.
+/// The campaign of a series.
 struct Series<'a> {
     args: &'a RunArgs,
     first: &'a Plan,
-    signals: &'a Signals,
+    runs: NightRuns,
+    /// The numbers of the runs that have not started yet. They count from 0.
+    waiting: Range<u64>,
     worst: Exit,
-    screen: Arc<Terminal>,
-    steering: Steering,
-    has_steered: bool,
-    journal: SeriesJournal,
-    trials: SeriesTrials,
-    /// The run that the series replays.
-    original: Option<RunFolder>,
+    /// The name of the run that has ended the series.
+    decisive: Option<String>,
+    /// The run that the series replays, and a hash of the files that the replays test.
+    original: Option<(RunFolder, String)>,
+    shown_warnings: BTreeSet<String>,
 }
 
-impl Series<'_> {
-    fn seed(&self, number: u64) -> Seed {
-        self.first.seed.nth(if self.args.replay.is_some() { 0 } else { number })
+impl<'a> Series<'a> {
+    fn new(args: &'a RunArgs, first: &'a Plan) -> Result<Self, Failure> {
+        let mut command = RunCommand::of_series(std::env::args_os())?;
+        command = command.with_switch("exact", args.exact.is_on);
+        command = command.with_switch("new-timing", args.exact.new_timing);
+
+        let mut steering = BTreeMap::new();
+        let mut original = None;
+        if let Some(path) = &args.replay {
+            // The first run changes where the link `latest` leads.
+            let folder = RunFolder::open(path)?;
+            command = command.with("replay", folder.root().display());
+            original = Some((folder, failed_code::current_version(first)));
+        } else {
+            steering.insert(0, Steering::new(&args.request, first));
+        }
+
+        let plan = series::plan(first.system().name(), command, first.time);
+        let writer =
+            JournalWriter::create_series(&args.results, NightHeader::new(&plan, first.seed))?;
+        Ok(Self {
+            args,
+            first,
+            runs: NightRuns::new(plan, writer, steering, args.moments_file()),
+            waiting: 0..args.count.unwrap_or(u64::MAX),
+            worst: Exit::Valid,
+            decisive: None,
+            original,
+            shown_warnings: BTreeSet::new(),
+        })
     }
 
     fn label(&self, number: u64) -> String {
@@ -110,255 +118,92 @@ impl Series<'_> {
         self.args.count.map_or(format!("{shown}"), |count| format!("{shown}/{count}"))
     }
 
-    /// Shows the settings of the first run, unless each run will show its own.
-    fn announce_first_settings(&self) {
-        let args = self.args;
-        let Some(mut text) = self.first.chosen_settings(&args.request) else { return };
-        if Terminal::is_verbose() && args.jobs <= 1 {
-            return;
+    fn show(&mut self, record: &RunRecord, document: &VerdictDocument) {
+        let output = self.args.output;
+        let folder = self.runs.journal().run_folder(record);
+        exact::show_comparison(&folder, output.quiet);
+        // A violation counts even if its line cannot be printed.
+        if let Err(failure) = self.line(record, document).and_then(|it| terminal::to_stdout(&it)) {
+            terminal::failure(&failure);
         }
-        if args.replay.is_none() {
-            text += " (for run 1; each seed chooses again)";
-        }
-        terminal::announce(args.output.quiet, "Choosing", &text);
-    }
 
-    /// Counts a run, and returns whether it ends the series.
-    fn count(&mut self, exit: Exit) -> bool {
-        self.worst = self.worst.worse(exit);
-        exit == Exit::Usage
-            || self.args.until_failure && matches!(exit, Exit::Invalid | Exit::Error)
-    }
-
-    /// Chooses the faults and settings of run `number`, and announces the first run that is steered.
-    fn steer(&mut self, number: u64) -> SeriesRun {
-        let detour = self.steering.next_run();
-        let others =
-            detour.avoided_settings.iter().filter_map(|word| self.first.setting_instead_of(word));
-        let mut settings = Vec::from_iter(others);
-        settings.sort();
-        // Keep one value for each name. The words have the form `name=value`.
-        settings.dedup_by(|a, b| a.split('=').next() == b.split('=').next());
-        let mut words =
-            Vec::from_iter(detour.faults.iter().map(|faults| format!("--faults {faults}")));
-        words.extend((!settings.is_empty()).then(|| "--".to_owned()));
-        words.extend(settings.iter().map(|word| shell_word(word)));
-        if !words.is_empty() && (!self.has_steered || Terminal::is_verbose()) {
-            self.has_steered = true;
-            let text = format!(
-                "run {} has `{}`, to find other failures",
-                self.label(number),
-                words.join(" ")
-            );
-            terminal::announce(self.args.output.quiet, "Steering", &text);
-        }
-        SeriesRun { number, faults: detour.faults, settings }
-    }
-
-    /// Notes the failures of a judged run, and shows the run.
-    fn add(&mut self, run: SeriesRun, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
-        let found = &document.failures;
-        self.steering.add(folder, found);
-        self.journal.add(run.number, self.seed(run.number), run.faults.clone(), document);
-        self.show_line(&run, document, folder);
         // A warning may limit a pass. Beside a failure, it mostly tells of a consequence.
-        self.screen.release_warnings(found.is_empty());
-        let steering = run.faults.into_iter().chain(run.settings).collect();
-        self.trials.add(plan, steering, folder, document);
-        if !found.is_empty() && Terminal::is_verbose() && !self.args.output.json {
-            let proof = summary::first_failure(document, &context(plan, folder), &Style::stdout());
+        if document.failures.is_empty() {
+            for warning in document.checks.iter().flat_map(|check| &check.warnings) {
+                let is_new = self.shown_warnings.insert(warning.clone());
+                terminal::announce(output.quiet || !is_new, "Warning", warning);
+            }
+        } else if Terminal::is_verbose() && !output.json {
+            let context = context(self.first, &folder);
+            let proof = summary::first_failure(document, &context, &Style::stdout());
             terminal::print(&proof, Exit::Invalid);
         }
     }
 
-    fn show_line(&self, run: &SeriesRun, document: &VerdictDocument, folder: &RunFolder) {
-        exact::show_comparison(folder, self.args.output.quiet);
-        let line = if self.args.output.json {
-            serde_json::to_string(&JsonLine { document, series: self.journal.counts() })
-                .map(|text| text + "\n")
-                .map_err(|error| Failure::environment(format!("cannot write the verdict: {error}")))
-        } else {
-            let mut label = self.label(run.number);
-            if run.faults.is_some() || !run.settings.is_empty() {
-                label += " · adjusted";
-            }
-            // The warnings about a lowered rate and slower timers are not shown beside a failure.
-            if let Ok(played) = judging::read_plan(folder) {
-                if played.rate_per_second < self.first.rate_per_second {
-                    label += &format!(" · rate lowered to {}", played.rate_per_second);
-                }
-                if played.pacing.has_slower_timers {
-                    label += " · slower timers";
-                }
-            }
-
-            let seed = self.seed(run.number).to_string();
-            let place = folder.root().to_string_lossy();
-            Ok(summary::one_line(document, &label, &seed, &place, &Style::stdout()))
-        };
-
-        // A violation counts even if its line cannot be printed.
-        if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
-            terminal::failure(&failure);
-        }
-    }
-
-    fn run_in_turn(&mut self) -> Result<(), Failure> {
-        for number in 0..self.args.count.unwrap_or(u64::MAX) {
-            let is_last = match self.run_here(number) {
-                Ok(RunResult { exit, .. }) => self.count(exit),
-                // The first run had invalid arguments, so every run would fail.
-                Err(failure) if number == 0 && failure.exit == Exit::Usage => return Err(failure),
-                Err(failure) => {
-                    self.screen.release_warnings(true);
-                    terminal::failure(&failure);
-                    let document = judging::error_document("", &failure);
-                    self.journal.add(number, self.seed(number), None, &document);
-                    self.count(failure.exit)
-                }
-            };
-            if is_last || self.signals.any() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Executes and shows one run of the series in this process.
-    fn run_here(&mut self, number: u64) -> Result<RunResult, Failure> {
-        let args = self.args;
-        let first = self.first;
-        let seed = self.seed(number);
-        let run = self.steer(number);
-        let mut request = args.request.clone();
-
-        // A later run gets a new seed. Unless its schedule is written, its plan is resolved again for the steering.
-        let plan = if number == 0 || args.replay.is_some() {
-            first.clone()
-        } else if args.request.schedule.is_some() {
-            first.with_seed(seed)
-        } else {
-            request.faults = run.faults.clone().or(request.faults);
-            request.arguments.splice(..0, run.settings.clone());
-            Plan::resolve_for(&request, seed, first.subject.clone())?
-        };
-
-        if Terminal::is_verbose() {
-            if number > 0 {
-                announce(&plan, &self.screen);
-            }
-            announce_settings(&plan, &args.request, args.output.quiet);
+    fn line(&self, record: &RunRecord, document: &VerdictDocument) -> Result<String, Failure> {
+        let journal = self.runs.journal();
+        if self.args.output.json {
+            let line =
+                serde_json::to_string(&JsonLine { document, series: series::counts(journal) });
+            return line.map(|text| text + "\n").map_err(|error| {
+                Failure::environment(format!("cannot write the verdict: {error}"))
+            });
         }
 
-        let original = self.original.as_ref();
-        let started = SystemTime::now();
-        let FinishedRun { result, folder, plan } =
-            execute_adapting(args, &request, &plan, original, &self.screen, self.signals)?;
-        self.add(run, &result.verdict, &plan, &folder);
-        failed_code::keep(&plan, &folder, &result.verdict, started);
-        Ok(result)
-    }
-
-    /// Executes the series in child processes, as many at a time as the throttle allows.
-    fn run_in_parallel(&mut self) -> Result<(), Failure> {
-        let args = self.args;
-        let quiet = self.args.output.quiet;
-        let command = child_command(self.args)?;
-        let mut pool = RunPool::new(&args.results, self.signals)?;
-        let mut jobs = Jobs::at_most(args.jobs.into());
-
-        // The numbers of the runs that have not started yet.
-        let mut waiting = 0..args.count.unwrap_or(u64::MAX);
-        // The name of the run that has ended the series.
-        let mut decisive = None::<String>;
-        let mut is_stopping = false;
-
-        loop {
-            if !is_stopping && (decisive.is_some() || self.signals.any()) {
-                is_stopping = true;
-                waiting = 0..0;
-                pool.stop();
-                if pool.running() > 0 {
-                    let runs = status::count(pool.running() as u64, "run");
-                    terminal::announce(quiet, "Stopping", &runs);
-                }
-            }
-
-            while pool.running() < jobs.limit()
-                && let Some(number) = waiting.next()
-            {
-                self.start_child(&mut pool, number, command.clone());
-            }
-            if pool.running() == 0 {
-                break;
-            }
-
-            if !waiting.is_empty() {
-                jobs.adjust(pool.running(), quiet);
-            }
-
-            let Some((run, end)) = pool.wait_for(SIGNAL_DELAY) else { continue };
-            // A run that another run has cut short counts only if it found a violation.
-            if decisive.is_some() && end.exit == Exit::Interrupted {
-                continue;
-            }
-            let ends_series = self.add_child(run, &end);
-            if ends_series {
-                decisive.get_or_insert(end.document.run);
-            }
+        let mut label = self.label(record.id.repetition);
+        if record.faults.is_some() {
+            label += " · steered";
         }
-
-        // As without `--jobs`, the run that ended the series is the latest.
-        if let Some(name) = decisive.filter(|name| !name.is_empty())
-            && let Err(error) = point_latest(&args.results, &name)
-        {
-            terminal::failure(&Failure::environment(error.to_string()));
+        if let Some(rate) = record.lowered_rates.last() {
+            label += &format!(" · rate lowered to {rate}");
         }
-        Ok(())
-    }
-
-    /// Starts run `number`. A replay takes its seed from the original run.
-    fn start_child(&mut self, pool: &mut RunPool<SeriesRun>, number: u64, mut command: RunCommand) {
-        let seed = self.seed(number);
-        let text = format!("run {} with seed {seed}", self.label(number));
-        terminal::announce(self.args.output.quiet || !Terminal::is_verbose(), "Starting", &text);
-        if self.args.replay.is_none() {
-            command = command.with("seed", seed);
+        if record.has_slower_timers {
+            label += " · slower timers";
         }
-        let run = self.steer(number);
-        if let Some(faults) = &run.faults {
-            command = command.with("faults", faults);
-        }
-        command.arguments.splice(..0, run.settings.clone());
-        pool.add(run, command, self.first.time);
-    }
-
-    /// Prints and counts the run of a child process. Returns whether it ends the series.
-    fn add_child(&mut self, run: SeriesRun, end: &RunEnd) -> bool {
-        let RunEnd { document, exit, errors } = end;
-        if *exit == Exit::Interrupted && document.run.is_empty() {
-            self.worst = self.worst.worse(*exit);
-            return false;
-        }
-        self.add(run, document, self.first, &RunFolder::at(&self.args.results.join(&document.run)));
-        if matches!(exit, Exit::Usage | Exit::Error) {
-            terminal::to_stderr(errors);
-        }
-        self.count(*exit)
+        let place = journal.run_folder(record).root().to_string_lossy().into_owned();
+        Ok(summary::one_line(document, &label, &record.seed, &place, &Style::stdout()))
     }
 }
 
-/// Returns the command of each child process, apart from its seed.
-fn child_command(args: &RunArgs) -> Result<RunCommand, Failure> {
-    let mut command = RunCommand::of_series(std::env::args_os())?;
-    if let Some(path) = args.moments_file() {
-        command = command.with("moments", path.display());
+impl Campaign for Series<'_> {
+    type Tag = StartedRun;
+
+    fn next(&mut self) -> Result<Option<RunOrder<StartedRun>>, Failure> {
+        let Some(repetition) = self.waiting.next() else { return Ok(None) };
+        let label = self.label(repetition);
+        let id = RunId { repetition, combination: 0 };
+        Ok(Some(self.runs.order(id, &label, self.args.output.quiet)))
     }
-    command = command.with_switch("exact", args.exact.is_on);
-    command = command.with_switch("new-timing", args.exact.new_timing);
-    // The first child would change where the link `latest` leads.
-    if let Some(path) = &args.replay {
-        command = command.with("replay", RunFolder::open(path)?.root().display());
+
+    fn add(&mut self, run: StartedRun, end: RunEnd) -> Result<(), Failure> {
+        if end.is_void() {
+            // Only this process may stop a run without ending the series.
+            if self.decisive.is_none() {
+                self.worst = self.worst.worse(end.exit);
+            }
+            return Ok(());
+        }
+
+        let RunEnd { document, exit, errors } = end;
+        let record = self.runs.add(&run, &document)?;
+        if let Some((original, code)) = &self.original {
+            let folder = self.runs.journal().run_folder(&record);
+            trials::append(original, &RunRow::new(original, &folder, &document, "", code));
+        }
+        self.show(&record, &document);
+        if matches!(exit, Exit::Usage | Exit::Error) {
+            terminal::to_stderr(&errors);
+        }
+
+        self.worst = self.worst.worse(exit);
+        let has_failed = matches!(exit, Exit::Invalid | Exit::Error);
+        if exit == Exit::Usage || (self.args.until_failure && has_failed) {
+            self.decisive.get_or_insert(document.run);
+        }
+        Ok(())
     }
-    Ok(command)
+
+    fn demand(&self) -> Demand {
+        if self.decisive.is_some() { Demand::Stop } else { Demand::Runs }
+    }
 }

@@ -1,7 +1,8 @@
 //! Executes one run in this process or in an emulated machine, and shows its plan and its result.
 
 use crate::args::RunArgs;
-use crate::batch::{RunCommand, Steering, failed_code};
+use crate::batch::failed_code;
+use crate::engine::attempts::{self, Attempt};
 use crate::engine::{self, RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;
@@ -16,59 +17,33 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// The `--count` of the command that looks further. A series mends a wrong guess of the classes to leave out.
-const FURTHER_RUNS: u32 = 8;
-
 /// Executes the only run of a command, and prints its summary.
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
     let screen = Arc::new(Terminal::new(args.output.quiet));
-    announce(plan, &screen);
+    let is_series = false;
+    announce(plan, &screen, is_series);
     announce_settings(plan, &args.request, args.output.quiet);
-    let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
+
     let started = SystemTime::now();
-    let FinishedRun { result: finished, folder, plan } =
-        execute_adapting(args, &args.request, plan, original.as_ref(), &screen, signals)?;
-    let plan = &plan;
+    let Attempt { plan, folder, ended } = execute_attempts(args, plan, &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
+    let finished = ended.inspect_err(|failure| {
+        let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
+        let document = judged.unwrap_or_else(|| judging::error_document(&folder.name(), failure));
+        show_failed(args, &document);
+    })?;
+
     let style = Style::stdout();
     let text = if args.output.json {
         summary::json(&finished.verdict)?
     } else if let Some(text) = exact::stop_summary(&folder, &style) {
         text
     } else {
-        let mut text = screen.summary(&finished.verdict, &context(plan, &folder), &style);
-        let further = further_command(args, plan, &folder, &finished.verdict);
-        text.extend(further.map(|command| style.command("Find more", &command.to_string()) + "\n"));
-        text
+        screen.summary(&finished.verdict, &context(&plan, &folder), &style)
     };
     let exit = terminal::print(&text, finished.exit);
-    failed_code::keep(plan, &folder, &finished.verdict, started);
+    failed_code::keep(&plan, &folder, &finished.verdict, started);
     Ok(exit)
-}
-
-/// Returns the command that looks for other failures, if a crash or a stall came after a fault.
-fn further_command(
-    args: &RunArgs,
-    plan: &Plan,
-    folder: &RunFolder,
-    document: &VerdictDocument,
-) -> Option<RunCommand> {
-    let mut halts = document.failures.clone();
-    halts.retain(|failure| failure.halts_faults() && !failure.faults_before.is_empty());
-    if halts.is_empty() || args.replay.is_some() || plan.bug.is_some() {
-        return None;
-    }
-    let mut steering = Steering::new(&args.request, plan);
-    steering.add(folder, &halts);
-    let faults = match steering.faults() {
-        Some(faults) => faults,
-        None if args.request.drawn_faults().is_some() => return None,
-        // A written schedule or a single class leaves nothing to choose from.
-        None => format!("all,-{}", plan.faults.join(",-")),
-    };
-    let mut command = RunCommand::of_series(std::env::args_os()).ok()?;
-    command.flags.remove("schedule");
-    Some(command.with("faults", faults).with("count", FURTHER_RUNS))
 }
 
 /// Returns what the summary of a run shows beside the verdict: its subject, its files and its seed.
@@ -85,70 +60,70 @@ pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
     }
 }
 
-/// A run that has been judged.
-pub(super) struct FinishedRun {
-    pub(super) result: RunResult,
-    pub(super) folder: RunFolder,
-    /// The plan that was played.
-    pub(super) plan: Plan,
-}
-
-/// Executes the `plan` that was resolved from `request`. If the machine is too busy for the timers that the harness has
-/// chosen, a run with slower timers takes its place. `original` is the run that it replays.
-pub(super) fn execute_adapting(
+/// Executes the plan, and gentler ones if the system is too slow for what the harness has chosen.
+fn execute_attempts(
     args: &RunArgs,
-    request: &Request,
     plan: &Plan,
-    original: Option<&RunFolder>,
     screen: &Arc<Terminal>,
     signals: &Signals,
-) -> Result<FinishedRun, Failure> {
+) -> Result<Attempt, Failure> {
     let mut first = plan.clone();
-    if original.is_none() && !args.exact.is_on && plan.has_shortened_timers(request) {
-        first.subject.needs_slower_timers = Some(Arc::default());
-    }
-    let (result, folder) = execute_one(args, &first, original, screen, signals)?;
-    if given_up_after(&first).is_none() || !is_replaceable(&result) {
-        return Ok(FinishedRun { result, folder, plan: plan.clone() });
+    let mut options = engine::Options {
+        fail_fast: args.fail_fast,
+        prove: args.prove,
+        capture: args.capture,
+        moments: args.moments_file(),
+        work_limit: args.work_limit(),
+        may_lower_rate: args.request.rate.is_none() && args.replay.is_none(),
+        ..engine::Options::default()
+    };
+    match &args.replay {
+        // The emulator plays only the plan as it stands.
+        _ if args.exact.is_on => {}
+        Some(original) => {
+            if let Some(rate) = attempts::overloading_rate(&RunFolder::open(original)?) {
+                first.rate_per_second = rate;
+                options.may_lower_rate = true;
+            }
+        }
+        None if plan.has_shortened_timers(&args.request) => {
+            first.subject.needs_slower_timers = Some(Arc::default());
+        }
+        None => {}
     }
 
-    let plan = plan.with_slower_timers(request)?;
-    // A series holds warnings back until a run ends, and these belong to the run that is given up.
-    screen.release_warnings(false);
-    let text = format!("seed {} with slower timers, as the machine is busy", plan.seed);
+    let mut is_restart = false;
+    attempts::execute(first, &args.request, |plan| {
+        if std::mem::replace(&mut is_restart, true) {
+            announce_restart(&plan, args);
+        }
+        let folder = create_folder(args, &plan).inspect_err(|failure| {
+            show_failed(args, &judging::error_document("", failure));
+        })?;
+        let ended = execute_one(args, &plan, &folder, &options, screen, signals);
+        Ok(Attempt { plan, folder, ended })
+    })
+}
+
+fn announce_restart(plan: &Plan, args: &RunArgs) {
+    let change = match plan.pacing.has_lower_rate {
+        true => format!("{} operations a second, as the system is slow", plan.rate_per_second),
+        false => "slower timers, as the machine is busy".to_owned(),
+    };
+    let text = format!("seed {} with {change}", plan.seed);
     terminal::announce(args.output.quiet, "Restarting", &text);
-    announce_settings(&plan, request, args.output.quiet);
-    // One run leaves one folder. A folder that cannot be removed only takes space.
-    let _ = faults::disk::Confined::entry(folder.root()).remove();
-    let (result, folder) = execute_one(args, &plan, None, screen, signals)?;
-    Ok(FinishedRun { result, folder, plan })
+    announce_settings(plan, &args.request, args.output.quiet);
 }
 
-/// Returns how long the clients had worked, if the run of `plan` has ended because it could not keep a leader.
-fn given_up_after(plan: &Plan) -> Option<Duration> {
-    plan.subject.needs_slower_timers.as_ref()?.get().copied()
-}
-
-/// Returns whether a run that ended early may be forgotten: it has found nothing, and nobody has interrupted it.
-fn is_replaceable(result: &RunResult) -> bool {
-    // Slower timers explain why too little succeeded, but no other suspicion.
-    let others = result.verdict.checks.iter().filter(|check| !check.judges_liveness());
-    let is_unsuspicious =
-        others.flat_map(|check| &check.doubts).all(|doubt| doubt.subject().is_some());
-    result.exit == Exit::Unknown && result.verdict.failures.is_empty() && is_unsuspicious
-}
-
-/// Executes one run in its own folder. With `--json`, a failed run prints a document too.
+/// Executes one attempt in its folder.
 fn execute_one(
     args: &RunArgs,
     plan: &Plan,
-    original: Option<&RunFolder>,
+    folder: &RunFolder,
+    options: &engine::Options,
     screen: &Arc<Terminal>,
     signals: &Signals,
-) -> Result<(RunResult, RunFolder), Failure> {
-    let folder = create_folder(args, plan).inspect_err(|failure| {
-        show_failed(args, &judging::error_document("", failure));
-    })?;
+) -> Result<RunResult, Failure> {
     tracing::debug!(
         system = plan.system,
         workload = plan.workload,
@@ -158,44 +133,22 @@ fn execute_one(
         "executing a plan in {}",
         folder.root().display()
     );
-    let options = engine::Options {
-        fail_fast: args.fail_fast,
-        prove: args.prove,
-        capture: args.capture,
-        moments: args.moments_file(),
-        work_limit: args.work_limit(),
-        may_lower_rate: args.request.rate.is_none() && args.replay.is_none(),
-        replayed_rates: original.map(engine::rates::read).unwrap_or_default(),
-        ..engine::Options::default()
-    };
-    let sink: Arc<dyn Sink> = Arc::clone(screen) as Arc<dyn Sink>;
+
     let ended = if args.exact.is_on {
-        if original.is_some_and(|run| !engine::rates::lowered(run).is_empty()) {
-            let text = "the original began with higher rates, which the emulator does not play";
-            terminal::announce(false, "Warning", text);
-        }
         let screen = exact::Screen::new(screen, args.output.quiet);
-        exact::execute(&args.exact, plan, &folder, &screen, signals)
+        exact::execute(&args.exact, plan, folder, &screen, signals)
     } else {
-        engine::execute(plan, &folder, &options, sink, signals)
+        engine::execute(plan, folder, options, Arc::clone(screen) as Arc<dyn Sink>, signals)
     };
     screen.finish();
-    match ended {
-        Ok(finished) => Ok((finished, folder)),
-        // The first election did not end. A violation would not be an error, so nothing is lost.
-        Err(_) if given_up_after(plan) == Some(Duration::ZERO) && !signals.any() => {
-            let verdict = VerdictDocument::provisional(&folder.name());
-            Ok((RunResult { exit: Exit::Unknown, verdict }, folder))
-        }
-        Err(failure) => {
-            exact::show_comparison(&folder, args.output.quiet);
-            let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
-            let document =
-                judged.unwrap_or_else(|| judging::error_document(&folder.name(), &failure));
-            show_failed(args, &document);
-            Err(failure)
-        }
+
+    // The first election did not end. A violation would not be an error, so nothing is lost.
+    let worked = plan.subject.needs_slower_timers.as_ref().and_then(|need| need.get());
+    if ended.is_err() && worked == Some(&Duration::ZERO) && !signals.any() {
+        let verdict = VerdictDocument::provisional(&folder.name());
+        return Ok(RunResult { exit: Exit::Unknown, verdict });
     }
+    ended
 }
 
 fn create_folder(args: &RunArgs, plan: &Plan) -> Result<RunFolder, Failure> {
@@ -209,14 +162,12 @@ fn create_folder(args: &RunArgs, plan: &Plan) -> Result<RunFolder, Failure> {
 /// failure itself is printed elsewhere.
 fn show_failed(args: &RunArgs, document: &VerdictDocument) {
     if args.output.json {
-        let text =
-            if args.is_series() { summary::json_line(document) } else { summary::json(document) };
-        terminal::print(&text.unwrap_or_default(), Exit::Error);
+        terminal::print(&summary::json(document).unwrap_or_default(), Exit::Error);
     }
 }
 
 /// Shows what a plan tests, its warnings, and what it leaves out.
-pub(super) fn announce(plan: &Plan, screen: &Terminal) {
+pub(super) fn announce(plan: &Plan, screen: &Terminal, is_series: bool) {
     let mut system = plan.system().name().to_owned();
     for (number, noun) in [(plan.shards, "shard"), (plan.relays, "relay")] {
         if let Some(number) = number {
@@ -243,43 +194,23 @@ pub(super) fn announce(plan: &Plan, screen: &Terminal) {
     if let Some(warning) = &plan.warning {
         screen.emit(Duration::ZERO, Event::Warning(warning.clone()));
     }
-    announce_omissions(plan, screen);
+    announce_missing_operations(plan, screen);
+    screen.show_omissions(plan, is_series);
 }
 
 /// Shows the settings that the harness has chosen, where they differ from the defaults.
-pub(super) fn announce_settings(plan: &Plan, request: &Request, is_quiet: bool) {
+fn announce_settings(plan: &Plan, request: &Request, is_quiet: bool) {
     if let Some(settings) = plan.chosen_settings(request) {
         terminal::announce(is_quiet, "Choosing", &settings);
     }
 }
 
-/// Shows the operations that the system lacks, and then the omitted faults.
-fn announce_omissions(plan: &Plan, screen: &Terminal) {
+fn announce_missing_operations(plan: &Plan, screen: &Terminal) {
     if let Some(workload) = plan.workload() {
         let supported = plan.functions(workload);
         for f in workload.functions().iter().filter(|f| !supported.contains(f)) {
             let reason = format!("system `{}` has no such operation", plan.system().name());
             screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
-        }
-    }
-    screen.show_omissions(plan);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use reader::verdicts::{Check, CheckName, Verdict};
-
-    #[test]
-    fn only_a_run_that_has_found_nothing_gives_way_to_slower_timers() {
-        for (name, verdict, exit, expected, why) in [
-            (CheckName::Coverage, Verdict::Unknown, Exit::Unknown, true, "it only ended early"),
-            (CheckName::Crashes, Verdict::Invalid, Exit::Invalid, false, "it has found a bug"),
-            (CheckName::Coverage, Verdict::Unknown, Exit::Interrupted, false, "the user left"),
-        ] {
-            let checks = vec![Check::of(name, verdict, String::new())];
-            let result = RunResult { exit, verdict: VerdictDocument::of("run", checks) };
-            assert_eq!(is_replaceable(&result), expected, "{why}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A failure on a crash state needs no schedule. Its run is only replayed up to that state, so that `retest` has a rate.
 
 use crate::args::ShrinkArgs;
-use crate::runs::{PlaySettings, measure_rate};
+use crate::runs::retest::{PlaySettings, measure_rate};
 use reader::output::terminal::{self, style::Style};
 use reader::verdicts::failures::Finding;
 use records::RunFolder;

@@ -1,9 +1,10 @@
 //! Runs candidates on real nodes with different seeds, and counts how often the wanted failure recurs.
 
+use super::race::Race;
 use super::requests;
-use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, contenders, is_over};
+use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, is_over};
 use crate::args::ShrinkArgs;
-use crate::batch::{Jobs, Played, RunPool, Throttle, TrialLog};
+use crate::batch::{Jobs, RunOrder, RunRow, drive, trials};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
@@ -14,7 +15,6 @@ use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
 use runner::plans::Subject;
-use std::cmp::Reverse;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -79,9 +79,9 @@ fn rounds(jobs: usize) -> u32 {
 }
 
 /// A run in progress.
-struct StartedRun {
+pub(super) struct StartedRun {
     /// The position of its trial in the race.
-    trial: usize,
+    pub(super) trial: usize,
     began: Instant,
     fails_fast: bool,
 }
@@ -107,7 +107,8 @@ pub(super) struct RealTrials<'a> {
     examples: Vec<String>,
     measured: MeasuredRun,
     known: Subject,
-    log: TrialLog,
+    /// A hash of the tested files.
+    code: String,
 }
 
 impl<'a> RealTrials<'a> {
@@ -116,7 +117,7 @@ impl<'a> RealTrials<'a> {
         wanted: &'a Finding,
         original_time: Duration,
         jobs: Jobs,
-        log: TrialLog,
+        code: String,
         args: &'a ShrinkArgs,
     ) -> Result<Self, Failure> {
         let folder = run.shrink_trials();
@@ -141,7 +142,7 @@ impl<'a> RealTrials<'a> {
             examples: Vec::new(),
             measured: MeasuredRun::default(),
             known: Subject::default(),
-            log,
+            code,
         })
     }
 
@@ -161,7 +162,7 @@ impl<'a> RealTrials<'a> {
 
     /// Returns the time that is left for trials with this goal. The search leaves some to the confirmation, and a signal
     /// leaves none, so that the best result so far is written.
-    fn time_left(&self, goal: Goal) -> Duration {
+    pub(super) fn time_left(&self, goal: Goal) -> Duration {
         if self.signals.any() {
             return Duration::ZERO;
         }
@@ -174,67 +175,23 @@ impl<'a> RealTrials<'a> {
 
     /// Executes the runs of a race. Those still in progress at its end are killed.
     fn execute(&mut self, trials: &mut [Trial], goal: Goal) -> Result<(), Failure> {
-        let mut pool = RunPool::new(&self.folder, &self.signals)?;
-        let mut running = vec![0; trials.len()];
-        let mut last_start = vec![Instant::now(); trials.len()];
-        // The starts of the runs that have not ended, and the latest start of a failed run of each trial.
-        let mut unfinished = Vec::new();
-        let mut last_failed = vec![None; trials.len()];
-
+        let signals = self.signals.clone();
+        let is_quiet = self.args.output.quiet;
         while !is_over(trials) && !self.time_left(goal).is_zero() {
-            while pool.running() < self.jobs.limit()
-                && let Some(position) = next_trial(trials, &running)
-            {
-                let trial = &mut trials[position];
-                if trial.runs() + trial.cut_short + running[position] == 0 {
-                    self.prepare(trial, position)?;
-                }
-                if !trial.is_refused {
-                    running[position] += 1;
-                    last_start[position] = Instant::now();
-                    unfinished.push((position, last_start[position]));
-                    self.start_run(&mut pool, trial, position, last_start[position]);
-                }
-            }
-
-            self.jobs.adjust(pool.running(), self.args.output.quiet);
-            let ended = pool.wait_within(self.time_left(goal).min(Throttle::INTERVAL));
-            let has_hope = |(at, trial): (usize, &Trial)| {
-                running[at] > 0 && !self.is_overdue(trial, last_start[at].elapsed())
-            };
-            if let Some((run, document)) = ended {
-                running[run.trial] -= 1;
-                unfinished.retain(|other| *other != (run.trial, run.began));
-                self.track_errors(&document)?;
-                if self.count(&mut trials[run.trial], &run, document) == TrialOutcome::Failed {
-                    last_failed[run.trial] = last_failed[run.trial].max(Some(run.began));
-                }
-                self.show(&trials[run.trial]);
-            } else if !contenders(trials).iter().enumerate().any(has_hope) {
-                // Every remaining run is overdue. Replacing the pool kills them, and they count as misses.
-                pool = RunPool::new(&self.folder, &self.signals)?;
-                for position in 0..contenders(trials).len() {
-                    if running[position] > 0 {
-                        trials[position].misses += running[position];
-                        self.show(&trials[position]);
-                    }
-                }
-                running.fill(0);
-            }
-        }
-
-        // A run that began before a failed one and never ended was overtaken, which the log must know.
-        for (position, began) in unfinished {
-            if last_failed[position].is_some_and(|failed_began| failed_began > began) {
-                let setup = self.setup(&trials[position], position);
-                self.log.keep_overtaken(self.run, self.wanted, &setup);
-            }
+            // The loop adjusts the limit, and the budget of this race reckons with the limit at its start.
+            let limit = Jobs::Fixed(self.jobs.limit());
+            let mut jobs = std::mem::replace(&mut self.jobs, limit);
+            let mut race = Race::new(self, trials, goal);
+            let result = drive(&mut race, &mut jobs, &signals, is_quiet);
+            race.count_killed_runs();
+            self.jobs = jobs;
+            result?;
         }
         Ok(())
     }
 
     /// Shows the outcome of a trial that is decided, or its runs so far after a long silence.
-    fn show(&mut self, trial: &Trial) {
+    pub(super) fn show(&mut self, trial: &Trial) {
         let is_decided = trial.missing_runs() == 0;
         if is_decided || self.shown.elapsed() > LONGEST_SILENCE {
             self.shown = Instant::now();
@@ -245,12 +202,12 @@ impl<'a> RealTrials<'a> {
     }
 
     /// Returns whether to give up on a run. A variant that never starts or recovers would wait for minutes.
-    fn is_overdue(&self, trial: &Trial, waited: Duration) -> bool {
+    pub(super) fn is_overdue(&self, trial: &Trial, waited: Duration) -> bool {
         trial.is_reduction() && waited > trial.candidate.time + self.measured.length
     }
 
     /// Writes the schedule of a trial, and checks that it can run.
-    fn prepare(&mut self, trial: &mut Trial, position: usize) -> Result<(), Failure> {
+    pub(super) fn prepare(&mut self, trial: &mut Trial, position: usize) -> Result<(), Failure> {
         let quiet = self.args.output.quiet;
         let schedule = self.schedule(position);
         write_unmasked(&schedule, &trial.candidate.schedule_text())?;
@@ -266,33 +223,31 @@ impl<'a> RealTrials<'a> {
         Ok(())
     }
 
-    fn start_run(
-        &mut self,
-        pool: &mut RunPool<StartedRun>,
-        trial: &Trial,
-        position: usize,
-        began: Instant,
-    ) {
+    /// Returns the next run of the trial at `position`.
+    pub(super) fn order(&mut self, trial: &Trial, position: usize) -> RunOrder<StartedRun> {
         self.last_seed += 1;
         let command =
             trial.candidate.command(&self.schedule(position)).with("seed", self.last_seed);
         let fails_fast = command.flags.contains_key("fail-fast");
-        let run = StartedRun { trial: position, began, fails_fast };
-        pool.add(run, command, trial.candidate.time);
+        let tag = StartedRun { trial: position, began: Instant::now(), fails_fast };
+        let results = self.folder.clone();
+        RunOrder { tag, command, time: trial.candidate.time, results, directory: None }
     }
 
-    fn setup(&self, Trial { candidate, .. }: &Trial, position: usize) -> Played {
-        let command = candidate.command(&self.schedule(position));
-        Played::of_schedule(&command, &candidate.schedule_text()).lasting(candidate.time)
+    /// Keeps a run for `retest`, if it is one of a confirmation. A search keeps the schedules that were lucky, so its
+    /// runs give no rate.
+    pub(super) fn keep(&self, trial: &Trial, document: &VerdictDocument) {
+        if trial.goal != Goal::Confirm {
+            return;
+        }
+        let candidate = &trial.candidate;
+        let setup = candidate.command("schedule".as_ref()).setup(&candidate.schedule_text());
+        let folder = RunFolder::at(&self.folder.join(&document.run));
+        trials::append(self.run, &RunRow::new(self.run, &folder, document, &setup, &self.code));
     }
 
-    /// Adds the outcome of a run to its trial, and returns it.
-    fn count(
-        &mut self,
-        trial: &mut Trial,
-        run: &StartedRun,
-        document: VerdictDocument,
-    ) -> TrialOutcome {
+    /// Adds the outcome of a run to its trial.
+    pub(super) fn count(&mut self, trial: &mut Trial, run: &StartedRun, document: VerdictDocument) {
         let found = &document.failures;
         let folder = RunFolder::at(&self.folder.join(&document.run));
         // The time of the original run says nothing about when this schedule fails.
@@ -302,8 +257,7 @@ impl<'a> RealTrials<'a> {
         let outcome = sought.outcome(&Reach::of(&document), None);
         let seen = self.wanted.among(found).filter(|_| outcome == TrialOutcome::Failed);
 
-        let setup = self.setup(trial, run.trial);
-        self.log.keep(self.run, self.wanted, &setup, (&folder, found), outcome);
+        self.keep(trial, &document);
         trial.has_halted |= found.iter().any(|other| other.halts_faults() && Some(other) != seen);
         let is_cut_short = run.fails_fast && !found.is_empty() && outcome == TrialOutcome::Untested;
 
@@ -342,11 +296,10 @@ impl<'a> RealTrials<'a> {
             trial.misses += 1;
             trial.passes += usize::from(outcome == TrialOutcome::Passed);
         }
-        outcome
     }
 
     /// Counts the consecutive runs that could not be judged, and fails at [`MAX_ERRORS`].
-    fn track_errors(&mut self, document: &VerdictDocument) -> Result<(), Failure> {
+    pub(super) fn track_errors(&mut self, document: &VerdictDocument) -> Result<(), Failure> {
         self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
         if self.errors == MAX_ERRORS {
             let failure =
@@ -357,18 +310,13 @@ impl<'a> RealTrials<'a> {
     }
 }
 
-/// Returns the position of the trial that gets the next run. `running` counts the runs in progress of each trial.
-fn next_trial(trials: &[Trial], running: &[usize]) -> Option<usize> {
-    let wants_run = |at: &usize| running[*at] < trials[*at].missing_runs();
-    (0..contenders(trials).len()).filter(wants_run).min_by_key(|at| Reverse(trials[*at].hits))
-}
-
 /// Removes the trials of `run`, except the `examples` and those of measured causes and rates. A folder that is still in
 /// use is removed next time.
 pub(super) fn tidy(run: &RunFolder, examples: &[String]) {
     let folder = run.shrink_trials();
     let causes = causes::read(run);
-    let examples = [examples, &TrialLog::examples(run)].concat();
+    let of_rates = Vec::from_iter(trials::shrunk_examples(run).iter().map(RunFolder::name));
+    let examples = [examples, &of_rates].concat();
     for name in list_runs(&folder).unwrap_or_default().iter().map(RunFolder::name) {
         if !examples.contains(&name) && causes.iter().all(|cause| cause.example != name) {
             let _ = Confined::entry(&folder).join(name).remove();

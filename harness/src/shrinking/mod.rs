@@ -6,7 +6,7 @@
 //!
 //! `episodes` extracts the faults that preceded the failure. `search` looks for a subset that reproduces the failure,
 //! and then tries the smaller variants that `candidate` offers. `trial` says how many runs decide about a variant, and
-//! `execution` starts them, with the same command that the user gets. `steps` describes the result in prose, and
+//! `execution` counts them. `race` starts them, with the same command that the user gets. `steps` describes the result in prose, and
 //! `publish` writes and prints it. `requests` shortens what an object of the workload `api` gets, and `settings`
 //! varies what the seed chose. A failure on a `crash_state` needs no schedule.
 
@@ -15,6 +15,7 @@ mod crash_state;
 mod episodes;
 mod execution;
 mod publish;
+mod race;
 mod requests;
 mod search;
 mod settings;
@@ -27,7 +28,7 @@ mod replay_tests;
 mod tests;
 
 use crate::args::ShrinkArgs;
-use crate::batch::{Jobs, TrialLog, choose_failure};
+use crate::batch::{Jobs, choose_failure, failed_code};
 use candidate::Candidate;
 use execution::{Ending, RealTrials};
 use faults::Receipt;
@@ -66,8 +67,8 @@ pub(crate) fn shrink(
     }
 
     let jobs = Jobs::for_repeats(args.jobs, RUNS_PER_PROCESSOR, plan);
-    let mut trials =
-        RealTrials::new(folder, wanted, run.allowed_time(), jobs, TrialLog::new(plan), args)?;
+    let code = failed_code::current_version(plan);
+    let mut trials = RealTrials::new(folder, wanted, run.allowed_time(), jobs, code, args)?;
     let search = || search::shrink(&starts(&run), &mut trials);
     let shrunk = plan.system().own_classes().sync_scope(search)?;
 

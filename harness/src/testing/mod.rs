@@ -22,6 +22,7 @@ pub use serde_json::{Value, json};
 pub use workloads::{Invocation, Workload};
 
 use crate::engine;
+use crate::engine::attempts::{self, Attempt};
 use client::Serve;
 use connection::Connections;
 use records::RunFolder;
@@ -196,13 +197,18 @@ impl Test {
         self.options.may_lower_rate = self.request.rate.is_none();
         let plan = self.plan()?;
         let results = self.results.unwrap_or_else(default_results);
-        let folder = RunFolder::create(&results, name, &plan.workload, plan.seed)?;
         let connections = self.client.map(Connections::new);
-        let client = connections.as_ref().map(Connections::factory);
-        let ended = engine::execute_embedded(&plan, &folder, &self.options, client);
+        let last = attempts::execute(plan, &self.request, |plan| {
+            let folder = RunFolder::create(&results, name, &plan.workload, plan.seed)?;
+            let client = connections.as_ref().map(Connections::factory);
+            let ended = engine::execute_embedded(&plan, &folder, &self.options, client);
+            Ok(Attempt { plan, folder, ended })
+        });
         if let Some(connections) = connections {
             connections.join();
         }
+
+        let Attempt { plan, folder, ended } = last?;
         Ok(Outcome::new(&plan, folder, ended))
     }
 

@@ -4,6 +4,7 @@ use crate::command::{Place, side_by_side};
 use crate::moments::place;
 use crate::skip::has_program;
 use serde_json::Value;
+use std::path::PathBuf;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const RUN: &str = "run --system store.toml --faults power-loss --clients 2 --rate 100 --time 2m";
@@ -61,15 +62,16 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
 /// The server stops reacting to the files of the kept state, and notes that it has seen them.
 fn retest_starts_on_the_kept_files(place: &Place, reaction: &str) {
     place.file("start", place.read("start").replace(reaction, "echo survived"));
-    let trials = || place.read_so_far("results/latest/trials.jsonl");
-    place.harness_until("retest results/latest --jobs 1", || {
-        trials().matches("crash state").count() == 6
-    });
-    let trial: Value =
-        serde_json::from_str(trials().lines().find(|line| line.contains("crash state")).unwrap())
-            .unwrap();
-    let log = format!("results/latest/{}/crash-state/log", trial["run"].as_str().unwrap());
-    assert!(place.read(&log).contains("survived"), "the server had the files of the state");
+    let retests = place.directory.path().join("results/latest/retest");
+    let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let has_survived = || {
+        let runs = entries(retests.clone()).flat_map(|retest| entries(retest.path()));
+        let mut logs =
+            runs.flat_map(|run| std::fs::read_to_string(run.path().join("crash-state/log")));
+        logs.any(|log| log.contains("survived"))
+    };
+    place.harness_until("retest results/latest --jobs 1", has_survived);
+    assert!(has_survived(), "the server had the files of the state");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 const FAILING: &str = "--bug follower-read --nodes 3 --keys 1 --time 60s --fail-fast";
 
 #[test]
-fn a_killed_shard_resumes_and_is_merged_with_the_other() {
+fn a_killed_shard_starts_again_and_is_merged_with_the_other() {
     let place = Place::new();
     // Only the first run can end before the kill.
     place.script("gate", "#!/bin/sh\nmkdir first || while test -e closed; do sleep 0.05; done");
@@ -24,7 +24,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     let shard = "nightly plan.toml --shard 1/2 --results shards/a";
     let mut child = place.command(shard).stderr(Stdio::null()).spawn().unwrap();
     let has_run =
-        comes_true(|| place.read_so_far("shards/a/latest/journal.jsonl").contains("\"spent\""));
+        comes_true(|| place.read_so_far("shards/a/latest/journal.jsonl").contains("{\"run\""));
     child.kill().unwrap();
     child.wait().unwrap();
     std::fs::remove_file(place.directory.path().join("closed")).unwrap();
@@ -34,7 +34,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     assert_eq!(partial.code, 2, "{partial:?}");
     assert_eq!(partial.json()["gaps"], json!(["shard 1/2 did not finish", "shard 2/2 is missing"]));
 
-    assert!(place.harness(shard).stderr.contains("Resuming after"));
+    place.harness(shard);
     place.harness("nightly plan.toml --shard 0/2 --jobs 3 --results shards/b");
     let night = place.harness("merge shards --json").json();
     assert_eq!((&night["gaps"], &night["earlier"]), (&json!([]), &json!([])));

@@ -80,7 +80,10 @@ pub fn guarded(
 
 /// Returns whether `path` is one of the files beside the runs, which the glob `results/*` matches too.
 fn is_beside_runs(path: &Path) -> bool {
-    ["series.html", "series.json", "moments.json"].iter().any(|name| path.ends_with(name))
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_of_one_series =
+        name.starts_with("series-2") && [".html", ".jsonl"].iter().any(|end| name.ends_with(end));
+    is_of_one_series || ["series.html", "series.json", "moments.json"].contains(&&*name)
 }
 
 /// Fails with advice if the typed command exists only in the whole program.

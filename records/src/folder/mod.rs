@@ -112,6 +112,11 @@ impl RunFolder {
         Ok(Self { root })
     }
 
+    /// Returns the folder that keeps the earlier attempts, for which the system was too slow.
+    pub fn attempts(&self) -> PathBuf {
+        self.root.join("attempts")
+    }
+
     /// Returns the folder at `root`, in which a host keeps its part of a run.
     pub fn at(root: &Path) -> Self {
         Self { root: root.to_owned() }
@@ -542,7 +547,6 @@ pub fn about(path: &str) -> &'static str {
         "assertions.jsonl" => "what nodes and programs asserted, and how the programs ended",
         "disks.json" => "where the simulated disks differed from real ones",
         "growth.json" => "the nodes whose memory or descriptors only grew",
-        "rates.json" => "the rates that the run tried before its planned time",
         "tested.json" => "a hash of the files that the run tested",
         "limits.jsonl" => "the limits of the harness that the run has met",
         "inventory.json" => "how many entries each judged file had at the verdict",

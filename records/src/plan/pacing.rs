@@ -49,6 +49,9 @@ pub struct Pacing {
     /// Whether the run has the system's default timers, because the machine was too busy for those of fast rounds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_slower_timers: bool,
+    /// Whether the run has a lower rate than the default, because the default overloaded the system.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_lower_rate: bool,
     /// The least length of the work, if it goes on until the run has tested enough.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]

@@ -12,10 +12,9 @@ use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
 use crate::engine::promises::Drivers;
 use crate::engine::worker::{
-    Pace, ReadyWorker, WorkerContext, canvass, handover, has_stateless_clients, prepare, renewals,
+    ReadyWorker, WorkerContext, canvass, handover, has_stateless_clients, prepare, renewals,
 };
 use faults::{Nemesis, PlayedSchedule};
-use records::Observed;
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
 use records::values::exit::Failure;
@@ -44,7 +43,7 @@ const SLOWER_TIMERS: &str = "this run has the default timers, because the cluste
     rounds while the machine was busy; `--election` sets a fixed timeout";
 
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
-/// faults. The time counts from when the rate is settled. Returns why the work ended, and what the nemesis did if it
+/// faults. The time counts from when the system is seen to bear the rate. Returns why the work ended, and what the nemesis did if it
 /// ended in time.
 pub(in crate::engine) async fn work(
     run: &mut RunContext<'_>,
@@ -64,17 +63,25 @@ pub(in crate::engine) async fn work(
     if run.deployment.tested_system().profile().clients.detects_repeats {
         run.notes.begin_repeats(never_repeated(run));
     }
-    if run.plan.pacing.has_slower_timers {
-        run.warn(SLOWER_TIMERS.to_owned());
-    }
+    warn_of_gentler_plan(run);
     run.emit(Event::Working { faults: run.plan.faults.clone() });
 
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
-    let is_rate_lowered = settle_rate(run, pace).await?;
+    let is_overloaded = match pace {
+        Some(pace) => overload::ends_attempt(run, &pace).await,
+        None => false,
+    };
+    if is_overloaded {
+        stop.send_replace(true);
+    }
+
     let start = Instant::now();
-    let mut nemesis = spawn_nemesis(run, moments, is_rate_lowered, &stopped);
-    let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
+    let mut nemesis = spawn_nemesis(run, moments, &stopped);
+    let ending = match is_overloaded {
+        true => Ok(EndReason::Complete),
+        false => crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await,
+    };
 
     stop.send_replace(true);
     drivers.end_work();
@@ -145,6 +152,18 @@ pub(in crate::engine) async fn work(
     Ok((ending, played))
 }
 
+fn warn_of_gentler_plan(run: &RunContext<'_>) {
+    if run.plan.pacing.has_slower_timers {
+        run.warn(SLOWER_TIMERS.to_owned());
+    }
+    if run.plan.pacing.has_lower_rate {
+        let rate = run.plan.rate_per_second;
+        run.warn(format!(
+            "this run has only {rate} operations a second, because writes failed at a higher rate; `--rate` sets a fixed rate"
+        ));
+    }
+}
+
 /// Returns the functions that clients must not repeat. If a client program holds a lock, a subscription or messages, any
 /// repeat could change them without a record.
 fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
@@ -155,16 +174,6 @@ fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
         return run.workload.functions();
     }
     run.workload.properties().reads
-}
-
-/// Lowers the rate if the system is overloaded, and returns whether it did. A stall under the higher rate is forgiven.
-async fn settle_rate(run: &RunContext<'_>, pace: Option<Arc<Pace>>) -> Result<bool, Failure> {
-    let Some(pace) = pace else { return Ok(false) };
-    let is_lowered = overload::lower_rate(run, &pace).await?;
-    if is_lowered {
-        run.journal.record(Observed::RateLowered);
-    }
-    Ok(is_lowered)
 }
 
 fn heal_limit(run: &RunContext<'_>) -> Duration {
@@ -234,7 +243,6 @@ fn spawn_workers(
 fn spawn_nemesis(
     run: &RunContext<'_>,
     moments: Option<&RunMoments>,
-    is_rate_lowered: bool,
     stopped: &watch::Receiver<bool>,
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
@@ -243,7 +251,6 @@ fn spawn_nemesis(
     let mut playback = run.plan.playback();
     let settings = run.plan.schedule_settings();
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
-    playback.keeps_rate |= is_rate_lowered;
     playback.has_leases = run.workload.functions().contains(&"renew");
 
     let hooks = run.nemesis_hooks.clone();

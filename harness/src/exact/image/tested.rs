@@ -32,11 +32,9 @@ impl TestedFiles {
         files.needs.skips_installations = true;
         files.add(plan);
 
-        // The reference cluster is part of the harness, which is too large to read after each failure.
-        if plan.system().profile().nodes.program.as_deref() == Some(Path::new(OWN_PROGRAM))
-            && let Ok(about) = std::fs::metadata(OWN_PROGRAM)
-        {
-            files.versions.insert(format!("{} {:?}", about.len(), about.modified().ok()));
+        // The reference cluster is part of the harness.
+        if plan.system().profile().nodes.program.as_deref() == Some(Path::new(OWN_PROGRAM)) {
+            files.versions.extend(std::fs::read(OWN_PROGRAM).map(digest));
         }
         files
     }
@@ -52,16 +50,22 @@ impl TestedFiles {
     pub(crate) fn version(&mut self) -> String {
         let values = self.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
         let variables = masked(&format!("{:?}", Vec::from_iter(values)));
-        self.hash_with(&variables)
+        self.hash(|_| true, &variables)
     }
 
-    /// Returns a hash of the content of the files, and of `text`.
-    pub(crate) fn hash_with(&mut self, text: &str) -> String {
+    /// Returns a hash of the content of the files, and of `text`. Links do not count, because they differ between
+    /// machines: a ConfigMap leads through a folder whose name is a time.
+    pub(crate) fn hash_of_contents(&mut self, text: &str) -> String {
+        self.hash(|entry| entry.mode & libc::S_IFMT == libc::S_IFREG, text)
+    }
+
+    fn hash(&mut self, counts: fn(&Entry) -> bool, text: &str) -> String {
         for path in self.quoted_files() {
             let _ = self.needs.image.add(&path);
         }
+        let entries = self.entries().map(|(_, entry)| entry).filter(|entry| counts(entry));
         let mut contents = self.versions.clone();
-        contents.extend(self.entries().map(|(_, entry)| entry.summary.clone()));
+        contents.extend(entries.map(|entry| entry.summary.clone()));
         digest(format!("{contents:?}{text}"))
     }
 

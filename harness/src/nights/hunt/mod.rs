@@ -1,7 +1,7 @@
 //! Measures how reliably and how fast runs find the seeded bugs.
 //!
 //! Every bug gets the same faults and seeds. So does the correct cluster, as a control: its invalid runs are false
-//! alarms. A hunt is executed as a night, so it can resume after an interruption.
+//! alarms. A hunt is executed as a night.
 
 mod statistics;
 

@@ -3,10 +3,11 @@
 mod doubts;
 mod entries;
 mod failures;
+mod merging;
 mod series;
 mod stored;
 
-use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
+use super::journal::{JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::{NightPlan, RunId};
 use super::record::RunRecord;
 use super::rows::compared_nights;
@@ -19,24 +20,13 @@ use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use reader::verdicts::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument};
 use records::values::seed::Seed;
 use serde_json::json;
-use std::io::Write;
 use std::path::Path;
 
 fn header(day: u8, shard: Shard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
     let commit = Some(format!("c{day}"));
-    NightHeader {
-        night: FORMAT,
-        started,
-        seed: Seed(1),
-        shard,
-        programs: Vec::new(),
-        files: String::new(),
-        commit,
-        plan,
-        causes: Vec::new(),
-    }
+    NightHeader { started, shard, commit, ..NightHeader::new(&plan, Seed(1)) }
 }
 
 fn record(verdict: Verdict, message: &str) -> RunRecord {
@@ -346,107 +336,6 @@ fn the_text_of_a_system_stays_text() {
             "{page}"
         );
     }
-}
-
-#[test]
-fn a_journal_has_one_writer_and_survives_a_torn_line() {
-    let results = tempfile::tempdir().unwrap();
-    let run = || JournalLine::Run(Box::new(failed("lost")));
-    let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
-
-    writer.append(run()).unwrap();
-    assert!(
-        JournalWriter::resume(&writer.journal.folder).is_err(),
-        "the writer still holds the lock"
-    );
-
-    // A copy has no lock, like the journal of a killed process.
-    let folder = results.path().join("copy");
-    std::fs::create_dir(&folder).unwrap();
-    std::fs::copy(writer.journal.folder.join("journal.jsonl"), folder.join("journal.jsonl"))
-        .unwrap();
-    let mut file =
-        std::fs::File::options().append(true).open(folder.join("journal.jsonl")).unwrap();
-    file.write_all(b"{\"run\":{\"rep").unwrap();
-
-    JournalWriter::resume(&folder).unwrap().append(run()).unwrap();
-    assert_eq!(
-        NightJournal::read(&folder).unwrap().runs.len(),
-        2,
-        "the torn line is dropped, and the runs around it are kept"
-    );
-}
-
-#[test]
-fn merging_names_missing_shards_and_refuses_other_nights() {
-    let shards = tempfile::tempdir().unwrap();
-    let results = tempfile::tempdir().unwrap();
-    let shard = |number| header(1, Shard { number, count: 3 });
-    let merged = || merge(&[shards.path().to_owned()], results.path(), true);
-    JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
-    JournalWriter::create(shards.path(), shard(2)).unwrap();
-    let damaged =
-        JournalWriter::create(shards.path(), header(2, shard(3).shard)).unwrap().journal.folder;
-    std::fs::write(damaged.join("journal.jsonl"), "").unwrap();
-    assert_eq!(
-        Vec::from_iter(merged().unwrap().gaps),
-        ["shard 2/3 did not finish", "shard 3/3 is missing"]
-    );
-    JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
-    assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
-}
-
-#[test]
-fn shards_of_different_commits_are_no_whole_night() {
-    for (commit, gaps, why) in [
-        (Some("c1"), 0, "both shards have one commit"),
-        (Some("c0"), 1, "the second shard is left over from an earlier night"),
-        (None, 0, "the second machine does not know its commit"),
-    ] {
-        let shards = tempfile::tempdir().unwrap();
-        let results = tempfile::tempdir().unwrap();
-        let [first, second] = [1, 2].map(|number| header(1, Shard { number, count: 2 }));
-        for header in [first, NightHeader { commit: commit.map(str::to_owned), ..second }] {
-            JournalWriter::create(shards.path(), header).unwrap().append(JournalLine::End).unwrap();
-        }
-        let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
-        assert_eq!(merged.gaps.len(), gaps, "{why}");
-    }
-}
-
-#[test]
-fn merging_joins_what_the_shards_have_played() {
-    use records::moments::{read_shared, update_shared, usual_shared_file};
-    let shards = tempfile::tempdir().unwrap();
-    let results = tempfile::tempdir().unwrap();
-    for (number, theme) in [(1, "kill"), (2, "pause")] {
-        let folder = shards.path().join(theme);
-        JournalWriter::create(&folder, header(1, Shard { number, count: 2 })).unwrap();
-        let file = usual_shared_file(&folder);
-        update_shared(&file, "store", |_, played| played.remember(theme.to_owned())).unwrap();
-    }
-
-    merge(&[shards.path().to_owned()], results.path(), true).unwrap();
-    let (_, played) = read_shared(&usual_shared_file(results.path()), "store").unwrap();
-    assert!(played.contains("kill") && played.contains("pause"));
-}
-
-#[test]
-fn merging_drops_no_failure_silently() {
-    let shards = tempfile::tempdir().unwrap();
-    let results = tempfile::tempdir().unwrap();
-    let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
-        .map(|shard| {
-            let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
-            writer.append(JournalLine::Run(Box::new(failed("lost")))).unwrap();
-            writer.journal.folder
-        });
-
-    let merged = |count| merge(&folders[..count], results.path(), true);
-    assert_eq!(merged(2).unwrap().runs.len(), 2);
-    // One shard alone would replace the merged night with a smaller one.
-    assert!(merged(1).unwrap_err().message.ends_with("already has more runs of this night"));
-    assert!(merged(3).unwrap_err().message.ends_with("is a whole night, not a shard"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Summarizes series of synthetic runs.
 
 use super::*;
-use crate::nights::series::{SeriesJournal, screen};
+use crate::nights::series::{counts, plan, screen, summary};
 use reader::output::terminal::style::Style;
 use reader::verdicts::failures::Finding;
 use serde_json::json;
@@ -18,17 +18,21 @@ fn document(name: &str, kinds: &[&str]) -> VerdictDocument {
     VerdictDocument::of(name, vec![check, Check::new("coverage", Verdict::Valid, "")])
 }
 
-fn series(documents: &[VerdictDocument]) -> SeriesJournal {
-    let mut series =
-        SeriesJournal::new("store", &RunCommand::default(), Seed(1), Path::new("results"));
-    for (number, document) in (0..).zip(documents) {
-        series.add(number, Seed(number), None, document);
+fn series(documents: &[VerdictDocument]) -> NightJournal {
+    let command = RunCommand::default();
+    let header = NightHeader::new(&plan("store", command.clone(), Default::default()), Seed(1));
+    let mut series = NightJournal::new("results".into(), header);
+    series.is_series = true;
+    series.has_ended = true;
+    for (repetition, document) in (0..).zip(documents) {
+        let id = RunId { repetition, combination: 0 };
+        series.runs.push(RunRecord::new(id, &command, document, Path::new("results")));
     }
     series
 }
 
-fn text(series: &SeriesJournal) -> String {
-    screen(&series.summary(), &Style::default()).join("\n")
+fn text(series: &NightJournal) -> String {
+    screen(&summary(series), &Style::default()).join("\n")
 }
 
 #[test]
@@ -37,8 +41,9 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
         document("a", &[]),
         document("b", &["lost-write", "stale-read"]),
         document("c", &["stale-read"]),
+        document("d", &["missed-write"]),
     ]);
-    series.add(3, Seed(3), Some("kill".to_owned()), &document("d", &["missed-write"]));
+    series.runs[3].faults = Some("kill".to_owned());
     let expected = "\
 ────────────
  2 of 4 runs lost-write-2aaf48 · an acknowledged write is lost
@@ -55,7 +60,7 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
      INVALID 2 distinct failures · 4 runs · 1 valid · 3 invalid · no fault was injected";
     assert_eq!(text(&series), expected);
 
-    let counts = json!(series.counts());
+    let counts = json!(counts(&series));
     assert_eq!((&counts["runs"], &counts["steered_runs"]), (&json!(4), &json!(1)));
     let loss = json!({
         "id": "lost-write-2aaf48", "title": "an acknowledged write is lost", "gravity": "data-loss",
@@ -63,7 +68,7 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
     });
     assert_eq!(counts["failures"][0], loss);
 
-    let page = html::page(&series.summary());
+    let page = html::page(&summary(&series));
     assert!(page.contains(r#"href="b/report.html""#) && !page.contains("[[known]]"), "{page}");
 }
 
@@ -72,19 +77,19 @@ fn a_series_has_the_verdict_of_its_worst_run_and_no_pass_if_interrupted() {
     let valid = document("a", &[]);
     let error = VerdictDocument::of("", vec![Check::new("run", Verdict::Error, "no disk")]);
     let mut interrupted = series(std::slice::from_ref(&valid));
-    interrupted.interrupt(Some(3));
-    for (series, verdict, counts) in [
+    interrupted.has_ended = false;
+    for (series, verdict, end) in [
         (
             series(std::slice::from_ref(&valid)),
             Verdict::Valid,
             "1 run · 1 valid · no fault was injected",
         ),
         (series(&[valid, error]), Verdict::Error, "tested · 2 runs · 1 valid · 1 with an error"),
-        (interrupted, Verdict::Unknown, "1 valid · 2 not run · no fault was injected"),
+        (interrupted, Verdict::Unknown, "tested · 1 run · 1 valid · no fault was injected"),
     ] {
-        assert_eq!(series.summary().verdict, verdict);
-        assert!(text(&series).ends_with(counts), "{}", text(&series));
-        assert_eq!(json!(series.counts())["failures"], json!([]));
+        assert_eq!(summary(&series).verdict, verdict);
+        assert!(text(&series).ends_with(end), "{}", text(&series));
+        assert_eq!(json!(counts(&series))["failures"], json!([]));
     }
 }
 
@@ -105,6 +110,6 @@ fn the_runs_of_a_series_do_not_make_up_for_each_other() {
     let untested = VerdictDocument::of("b", vec![Check::doubted(CheckName::Coverage, doubt)]);
 
     let series = series(&[tested, untested]);
-    assert_eq!(series.summary().verdict, Verdict::Unknown);
+    assert_eq!(summary(&series).verdict, Verdict::Unknown);
     assert!(text(&series).contains("Not tested no kill had an effect"), "{}", text(&series));
 }

@@ -97,7 +97,7 @@ fn a_failure_that_has_kept_its_id_keeps_its_past() {
 }
 
 #[test]
-fn a_journal_of_version_1_is_resumed_and_merged() {
+fn a_journal_of_version_1_is_merged() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
     let known = json!({SYMPTOM_ID: "bug 7", r#"["crash-1","cut","kill"]"#: "bug 8"});
@@ -106,12 +106,10 @@ fn a_journal_of_version_1_is_resumed_and_merged() {
         store(&folder, Shard { number, count: 2 }, known.clone(), &run_with_symptom());
     }
 
-    let mut writer = JournalWriter::resume(&shards.path().join("1")).unwrap();
-    writer.append(JournalLine::Run(Box::new(failed("stuck")))).unwrap();
     let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
 
     let merged = NightJournal::read(&merged.folder).unwrap();
-    assert_eq!(rows(&NightSummary::new(&merged, &[])), ["stuck, 1, new", "lost, 24, known"]);
+    assert_eq!(rows(&NightSummary::new(&merged, &[])), ["lost, 24, known"]);
     let header = json!(merged.header);
     let entries = json!([
         {"id": SYMPTOM_ID, "reason": "bug 7"},

@@ -8,10 +8,9 @@ use serde::Serialize;
 /// The accepted chance of calling a failure fixed that is still there.
 const RISK: f64 = 0.01;
 /// The fewest passes for a fix. Even a failure of every run may be rarer under another load.
-const MIN_PASSES: usize = 6;
-/// How many passes of the original plan a fix needs beside those of a shrunk schedule or of a crash state. These may
-/// stand for only one of several bugs with the same signature.
-pub(super) const ORIGINAL_RUNS: usize = 2;
+pub(super) const MIN_PASSES: usize = 6;
+/// How many passes a fix needs beside those on crash states, which may stand for only one of several bugs with one id.
+const ORIGINAL_RUNS: usize = 2;
 /// The most runs without `--count`.
 const MAX_RUNS: usize = 100;
 /// How many runs it takes to measure the old code and then to show a fix, if two of three replays fail.
@@ -23,9 +22,9 @@ pub(super) const MAX_WASTED: usize = 3;
 pub(super) struct RunCounts {
     /// The rate on all versions that have the failure.
     pub(super) before: FailureRate,
-    /// The rate on the latest of them.
+    /// The rate on the latest edit that still had the failure.
     pub(super) latest: FailureRate,
-    /// The earlier replays on those versions, with the undecided ones.
+    /// The earlier replays of the old code, also on a copy that never had the failure.
     pub(super) attempts: FailureRate,
     /// Whether the runs are of the old code, and only measure its rate.
     pub(super) is_of_old_code: bool,
@@ -62,7 +61,8 @@ impl RunCounts {
 
     /// Returns how many passes show a fix, at the rate before and at the latest rate.
     pub(super) fn needed_passes(&self) -> Option<usize> {
-        if self.states.is_some_and(|states| states.shows_fix) {
+        // If an edit has failed in a replay, the states may not stand for the failure.
+        if self.states.is_some_and(|states| states.shows_fix) && self.latest.runs == 0 {
             return Some(ORIGINAL_RUNS);
         }
         if !self.before.is_known() {
@@ -76,10 +76,6 @@ impl RunCounts {
                 && (!is_lowered || self.latest.chance_of_passes(*passes) <= RISK)
                 && self.before.chance_of_passes(*passes) <= RISK
         })
-    }
-
-    pub(super) fn can_show_fix(&self) -> bool {
-        self.needed_passes().is_some_and(|passes| passes <= self.count.unwrap_or(MAX_RUNS))
     }
 
     /// Returns whether a further replay of code with the failure, beside those that are `running`, would make a fix
@@ -97,27 +93,17 @@ impl RunCounts {
         let expected_failures = failures as f64 + running as f64 * chance;
         // If the failure is rarer than this allows, a fix takes too many passes anyway.
         let most_runs = self.count.unwrap_or(MIN_PASSES * (failures + 1));
-        expected_failures < FailureRate::ENOUGH_FAILURES as f64 && ended + running < most_runs
+        let counted = if self.count.is_some() { ended - self.attempts.runs } else { ended };
+        expected_failures < FailureRate::ENOUGH_FAILURES as f64 && counted + running < most_runs
     }
 
-    /// Returns whether to start a run beside those that are `running`.
-    pub(super) fn wants_run(&self, running: usize) -> bool {
-        if self.is_of_old_code {
-            return self.wants_measurement(running);
-        }
-
-        let runs = self.now().runs;
-        if self.undecided >= runs + MAX_WASTED {
-            return false;
-        }
-        if self.failures > 0 {
-            // This version needs a rate of its own, because a partial fix may have lowered it.
-            let all_failures = self.before.failures + self.failures;
-            let lacks_rate = !self.now().is_known() || all_failures < FailureRate::ENOUGH_FAILURES;
-            let has_runs_left = runs + running < self.count.unwrap_or(MAX_RUNS);
-            return has_runs_left && (lacks_rate || self.wants_measurement(running));
-        }
-        runs + running < self.planned_passes()
+    /// Returns whether to start a further replay of code that has just failed. A partial fix may have lowered the rate,
+    /// so this code needs a rate of its own.
+    pub(super) fn wants_rate(&self, running: usize) -> bool {
+        let started = self.now().runs + self.undecided + running;
+        let lacks_rate =
+            self.failures + running < 2 && started < self.count.unwrap_or(2 * MIN_PASSES);
+        lacks_rate || self.wants_measurement(running)
     }
 
     /// Returns how many runs look for the failure. If a fix cannot be shown, a few may still show that there is none.
@@ -141,36 +127,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_enough_passes_are_good_and_only_the_same_failure_is_bad() {
-        for (failures, runs, outcomes, expected) in [
-            // The less sure the earlier rate is, the more passes a fix needs.
-            (5, 5, "pass", (Exit::Valid, 6)),
-            (2, 2, "pass", (Exit::Valid, 13)),
-            (5, 10, "pass", (Exit::Valid, 12)),
-            // Undecided runs do not count, so twice as many are played.
-            (5, 10, "unknown pass", (Exit::Valid, 24)),
-            // The same failure is bad, with or without an earlier rate.
-            (5, 10, "pass unknown same", (Exit::Invalid, 6)),
-            (0, 0, "pass same", (Exit::Invalid, 8)),
-            // One failure, or two in 50 runs, give no rate that a few passes could refute.
-            (1, 1, "pass", (Exit::Unknown, 6)),
-            (2, 50, "pass", (Exit::Unknown, 6)),
-            // A retest that decides nothing gives up early.
-            (5, 5, "unknown", (Exit::Unknown, 3)),
-        ] {
-            let mut counts =
+    fn the_less_sure_the_earlier_rate_is_the_more_passes_a_fix_needs() {
+        for (failures, runs, expected) in
+            [(5, 5, Some(6)), (2, 2, Some(13)), (5, 10, Some(12)), (1, 1, None), (2, 50, Some(446))]
+        {
+            let counts =
                 RunCounts { before: FailureRate { failures, runs }, ..RunCounts::default() };
-            let mut next = outcomes.split(' ').cycle();
-            let mut started = 0;
-            while counts.wants_run(0) {
-                started += 1;
-                counts.add(match next.next().unwrap() {
-                    "pass" => TrialOutcome::Passed,
-                    "same" => TrialOutcome::Failed,
-                    _ => TrialOutcome::Untested,
-                });
-            }
-            assert_eq!((counts.exit(), started), expected, "{failures} of {runs}, {outcomes}");
+            assert_eq!(counts.needed_passes(), expected, "{failures} of {runs}");
         }
     }
 

@@ -4,169 +4,96 @@
 //! and they are as like the replays of the new code as runs can be. They are kept in `trials.jsonl`, so the old code is
 //! measured only once. They never run beside replays of the new code, because both may write to the same absolute path.
 
+use super::campaign::Retest;
 use super::player::{Player, plan_in};
-use super::run::RunRetest;
-use super::series::SeriesRetest;
-use super::{Retest, RetestSettings};
-use crate::batch::{CopyTrials, TrialLog, failed_code};
+use super::scope::{FailedRun, Scope, copy_of};
+use crate::batch::failed_code;
 use crate::exact::CodeCopy;
-use crate::nights::series::PastRun;
 use reader::output::terminal::announce;
-use reader::verdicts::failures::Finding;
-use records::RunFolder;
 use records::values::exit::{Exit, Failure};
-use runner::plans::Plan;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
-/// Measures the `wanted` one of `all` failures of the run in `folder`, unless a fix is already cheap to show.
-pub(super) fn measure_run(
-    player: &Player,
-    folder: &RunFolder,
-    all: &[Finding],
-    wanted: &Finding,
-    settings: &RetestSettings,
-) -> Result<(), Failure> {
-    if !RunRetest::new(folder, all, wanted, settings).counts().wants_measurement(0) {
+/// Measures the failures of the `scope`, unless a fix of each is already cheap to show.
+pub(super) fn measure(player: &mut Player, scope: &Scope) -> Result<(), Failure> {
+    // Finding the copies takes a moment, and may print warnings.
+    if Retest::new(&scope.of_old_code(|_| Some(String::new()))).next().is_none() {
         return Ok(());
     }
-    let mut old_code = OldCode::new(player);
-    let Some(version) = old_code.add(folder, settings) else { return Ok(()) };
-
-    announce_measuring(&[wanted.id()]);
-    let old_settings = settings.for_old_code(&version, &old_code.trials);
-    old_code.measure(&mut RunRetest::of_own_plan(folder, all, wanted, &old_settings), folder)
-}
-
-/// Measures the `wanted` failure of the `runs`, or else all their failures, unless a fix is already cheap to show.
-///
-/// Returns the [overtime](SeriesRetest::overtime) of the old code. The caller adds it to the budget of the new code,
-/// because one clock times both.
-pub(super) fn measure_series(
-    player: &Player,
-    runs: &[PastRun],
-    wanted: Option<&Finding>,
-    settings: &RetestSettings,
-) -> Result<Duration, Failure> {
-    let unmeasured = SeriesRetest::new(runs.to_vec(), wanted, settings).unmeasured();
-    if unmeasured.is_empty() {
-        return Ok(Duration::ZERO);
+    let mut copies = Copies::default();
+    let old_scope = scope.of_old_code(|run| copies.add(run));
+    if copies.directories.is_empty() {
+        return Ok(());
     }
 
-    let mut old_code = OldCode::new(player);
-    let mut old_settings = settings.for_old_code("", &old_code.trials);
-    let mut first = None;
-    for PastRun { folder, .. } in runs.iter().filter(|run| settings.can_replay(run)) {
-        match old_code.add(folder, settings) {
-            Some(version) => {
-                let log = TrialLog::of_copy(&version, &old_code.trials);
-                old_settings.logs_of_runs.insert(folder.root().to_owned(), log);
-                first.get_or_insert(folder);
-            }
-            None => old_settings.refused.push(folder.clone()),
+    announce(false, "Measuring", "how often a copy of the old code fails");
+    let mut measurement = Retest::new(&old_scope);
+    player.play(&mut measurement, &copies.directories)?;
+    // Failing runs end sooner, so an interrupted measurement would give too high a rate.
+    if player.signals.any() {
+        let failure = Failure::usage("interrupted before the old code was measured")
+            .hint("the next `harness retest` measures it from the start");
+        return Err(Failure { exit: Exit::Interrupted, ..failure });
+    }
+
+    for (copy, version) in &copies.versions {
+        if let Some(version) = version
+            && let Some(flaw) = missed_file(copy)
+        {
+            warn(&flaw);
+            measurement.discard(&copy_of(version));
         }
     }
-    let Some(first) = first else { return Ok(Duration::ZERO) };
-
-    announce_measuring(&unmeasured);
-    let mut measurement = SeriesRetest::new(runs.to_vec(), wanted, &old_settings);
-    let overtime = measurement.overtime();
-    old_code.measure(&mut measurement, first)?;
-    Ok(overtime)
-}
-
-fn announce_measuring(ids: &[String]) {
-    let text = format!("how often a copy of the old code has {}", ids.join(", "));
-    announce(false, "Measuring", &text);
+    measurement.save();
+    Ok(())
 }
 
 /// The copies of the old code that one retest uses.
-struct OldCode {
-    player: Player,
-    trials: CopyTrials,
-    /// The copies in use, each with its version.
-    copies: BTreeMap<CodeCopy, String>,
-    unusable: BTreeSet<CodeCopy>,
+#[derive(Default)]
+struct Copies {
+    /// The version of each copy, or `None` if it is unusable.
+    versions: BTreeMap<CodeCopy, Option<String>>,
+    /// The directory in which the replays of each failed run start.
+    directories: BTreeMap<PathBuf, PathBuf>,
 }
 
-impl OldCode {
-    fn new(current: &Player) -> Self {
-        Self {
-            player: current.for_old_code(),
-            trials: CopyTrials::default(),
-            copies: BTreeMap::new(),
-            unusable: BTreeSet::new(),
-        }
-    }
-
+impl Copies {
     /// Finds the old code of `run`, and returns its version. `None` if it has no usable copy, or is the current code.
-    fn add(&mut self, run: &RunFolder, current: &RetestSettings) -> Option<String> {
-        let version = failed_code::version(run)?;
-        if version == current.log_of(run).version() {
-            return None;
-        }
-        let copy = failed_code::copy(run)?;
-        if self.unusable.contains(&copy) {
-            return None;
-        }
+    fn add(&mut self, run: &FailedRun) -> Option<String> {
+        let folder = &run.past.folder;
+        let version = failed_code::version(folder).filter(|it| Some(it) != run.code.as_ref())?;
+        let copy = failed_code::copy(folder)?;
+        let directory = copy.directory();
 
-        let unchecked_version = (!self.copies.contains_key(&copy)).then_some(&version);
-        match checked_plan(run, &copy, unchecked_version) {
-            Ok((directory, plan)) => {
-                self.player.add_copy(run, directory, plan);
-                self.copies.insert(copy, version.clone());
-                Some(version)
-            }
+        let check = |copy: &CodeCopy| match check_copy(run, copy, &version) {
+            Ok(()) => Some(version.clone()),
             Err(flaw) => {
                 warn(&flaw);
-                self.unusable.insert(copy);
                 None
             }
-        }
-    }
-
-    /// Plays the replays, and keeps those that count.
-    fn measure(&mut self, retest: &mut dyn Retest, first: &RunFolder) -> Result<(), Failure> {
-        self.player.play(retest, first)?;
-        for (copy, version) in &self.copies {
-            if let Some(flaw) = missed_file(copy) {
-                warn(&flaw);
-                self.trials.discard(version);
-            }
-        }
-
-        if self.player.is_interrupted() {
-            let failure = Failure::usage("interrupted before the old code was measured")
-                .hint("the next `harness retest` measures it from the start");
-            return Err(Failure { exit: Exit::Interrupted, ..failure });
-        }
-        self.trials.commit();
-        Ok(())
+        };
+        let version = self.versions.entry(copy).or_insert_with_key(check).clone()?;
+        self.directories.insert(folder.root().to_owned(), directory?);
+        Some(version)
     }
 }
 
-/// Returns the directory and the plan for a replay of `run` in a copy, or says why it would not test the old code. The
-/// files must have the hash `version`, if one is given.
-fn checked_plan(
-    run: &RunFolder,
-    copy: &CodeCopy,
-    version: Option<&String>,
-) -> Result<(PathBuf, Plan), String> {
+/// Says why a replay of `run` in a copy would not test the old code, which has this `version`.
+fn check_copy(run: &FailedRun, copy: &CodeCopy, version: &str) -> Result<(), String> {
     let directory = copy.directory().ok_or("the cache has no copy of it")?;
     if let Some(flaw) = missed_file(copy) {
         return Err(flaw);
     }
     let is_quiet = true;
-    let plan = plan_in(&directory, run, is_quiet).map_err(|failure| failure.message)?;
+    let plan = plan_in(&directory, &run.played(), is_quiet).map_err(|failure| failure.message)?;
 
     // An absolute path or a program on the PATH leads out of the copy, and may lead to the new code.
-    let has_changed = version.is_some_and(|version| TrialLog::new(&plan).version() != version);
+    let has_changed = failed_code::current_version(&plan) != version;
     copy.reset_placeholders();
     if has_changed {
         return Err("a changed variable, or a changed file that an absolute path or the PATH leads to, is not in the copy".to_owned());
     }
-    Ok((directory, plan))
+    Ok(())
 }
 
 fn missed_file(copy: &CodeCopy) -> Option<String> {

@@ -1,6 +1,7 @@
-//! Decides whether a replay has done what its original did. Otherwise its pass says nothing.
+//! A run whose plan is replayed. A replay that has done less than its original says nothing by passing.
 
-use crate::batch::Played;
+use super::scope::FailedRun;
+use crate::batch::RunRow;
 use faults::class_name;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::Finding;
@@ -15,9 +16,65 @@ const TOLERANCE: f64 = 4.0;
 /// The same for one function. A bug may have let it succeed too often, as a lock that everyone gets does.
 const FUNCTION_TOLERANCE: f64 = 20.0;
 
-/// A run that is replayed.
+/// A plan to replay, and its replays so far.
 pub(super) struct Original {
-    played: Played,
+    /// The run that is retested. Its folder gets the replays and their rows.
+    pub(super) failed: RunFolder,
+    pub(super) system: String,
+    /// The folder with the plan.
+    pub(super) played: RunFolder,
+    /// The name of the plan in the trials.
+    pub(super) setup: String,
+    /// A hash of the files that the replays test. `None` if the plan cannot be replayed.
+    pub(super) code: Option<String>,
+    pub(super) planned_time: Duration,
+    pub(super) work: Work,
+    pub(super) started: usize,
+    pub(super) running: usize,
+    /// How many of the running replays play the whole plan.
+    pub(super) running_whole: usize,
+    /// Whether a replay that ends early can still be expected to decide.
+    pub(super) may_end_early: bool,
+}
+
+impl Original {
+    pub(super) fn of_run(run: &FailedRun) -> Self {
+        let played = run.played();
+        Self {
+            failed: run.past.folder.clone(),
+            system: run.past.system.clone(),
+            planned_time: judging::read_plan(&played).map_or(Duration::ZERO, |plan| plan.time),
+            played,
+            setup: run.setup(),
+            code: run.code.clone(),
+            work: Work::read(&run.past.folder),
+            started: 0,
+            running: 0,
+            running_whole: 0,
+            may_end_early: true,
+        }
+    }
+
+    /// Returns the shrunk schedule of `run`, for which the run of the `example` stands.
+    pub(super) fn of_shrunk(run: &FailedRun, example: &RunRow) -> Self {
+        let played = RunFolder::at(&run.past.folder.root().join(&example.folder));
+        Self {
+            planned_time: judging::read_plan(&played).map_or(Duration::ZERO, |plan| plan.time),
+            work: Work::read(&played),
+            setup: example.setup.clone(),
+            played,
+            ..Self::of_run(run)
+        }
+    }
+
+    /// Returns whether a replay ends sooner with this `limit`. An exact run cannot have one.
+    pub(super) fn can_end_after(&self, limit: Duration) -> bool {
+        self.may_end_early && limit < self.planned_time && !self.played.exact_json().exists()
+    }
+}
+
+/// What a run has done.
+pub(super) struct Work {
     /// How many operations of each function succeeded.
     successes: BTreeMap<String, u64>,
     length: Duration,
@@ -25,7 +82,7 @@ pub(super) struct Original {
     limits: Vec<Limit>,
 }
 
-impl Original {
+impl Work {
     pub(super) fn read(folder: &RunFolder) -> Self {
         let document = judging::read_verdict(folder);
         Self::of(folder, &document.unwrap_or_else(|| VerdictDocument::of("", Vec::new())))
@@ -33,7 +90,6 @@ impl Original {
 
     fn of(folder: &RunFolder, document: &VerdictDocument) -> Self {
         Self {
-            played: Played::of_run(folder, document),
             successes: document.counts.iter().map(|(f, count)| (f.clone(), count.ok)).collect(),
             length: Duration::try_from_secs_f64(document.seconds.run).unwrap_or_default(),
             limits: limits_met(folder),
@@ -48,9 +104,6 @@ impl Original {
         document: &VerdictDocument,
     ) -> Option<&'static str> {
         let replay = Self::of(run, document);
-        if !replay.played.is_like(&self.played) {
-            return Some("the replays did not play the rates and the faults of the original");
-        }
         // For example, an edit may have moved the server's log off the simulated disk.
         if replay.limits.iter().any(|limit| !self.limits.contains(limit)) {
             return Some(

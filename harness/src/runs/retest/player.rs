@@ -1,21 +1,21 @@
 //! Plays the replays of a retest in child processes, in the current checkout or in copies of the old code.
 
-use super::baseline::planned_time;
-use super::{Replay, Retest, RetestSettings};
-use crate::args::RetestArgs;
-use crate::batch::{Jobs, RunCommand, RunPool, Throttle, TrialLog, failed_code};
+use super::campaign::{Replay, Retest};
+use super::scope::{FailedRun, Scope};
+use crate::args::RunArgs;
+use crate::batch::{Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, drive, failed_code};
 use crate::engine::crash_states::KeptStateTrials;
 use crate::engine::{self, Signals};
-use crate::nights::series::PastRun;
-use crate::runs::planning::replay_plan;
+use crate::runs::planning::{recorded_plan, replay_plan};
 use reader::output::terminal::announce;
-use reader::verdicts::explanation;
-use records::RunFolder;
+use reader::verdicts::{explanation, judging};
 use records::event::NullSink;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
+use records::{ResultsError, RunFolder};
 use runner::plans::Plan;
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,192 +32,184 @@ pub(crate) struct PlaySettings {
     pub(crate) is_quiet: bool,
 }
 
-impl PlaySettings {
-    pub(super) fn of(args: &RetestArgs) -> Self {
-        Self { jobs: args.jobs, budget: Duration::MAX, is_quiet: false }
-    }
-}
-
 /// Executes the runs of one command.
 pub(super) struct Player {
     settings: PlaySettings,
-    signals: Signals,
-    began: Instant,
+    pub(super) signals: Signals,
+    pub(super) began: Instant,
     /// The name of the folders that get the runs.
     stamp: String,
-    /// The plans of the replayed runs, with the files that the replays test.
+    /// The plan of each failed run in the current checkout.
     plans: BTreeMap<PathBuf, Plan>,
-    /// The directory with the old code of each run. Empty if the replays test the current checkout.
-    copies: BTreeMap<PathBuf, PathBuf>,
+    /// It keeps what it has learned about the machine from the old code to the new.
+    jobs: Jobs,
 }
 
 impl Player {
-    pub(super) fn new(settings: PlaySettings) -> Result<Self, Failure> {
-        let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
-        let signals = Signals::listen()?;
-        let began = Instant::now();
+    /// Finds out what the replays of each failed run would test here. Warns of the runs that cannot be replayed, and
+    /// fails if none can.
+    pub(super) fn new(settings: PlaySettings, scope: &mut Scope) -> Result<Self, Failure> {
+        let mut plans = BTreeMap::new();
+        let mut refusals = Vec::new();
+        // Runs that tested the same files then test the same files now, so these are hashed once.
+        let mut codes = BTreeMap::new();
+        for run in &mut scope.failed {
+            // The first plan says which files it tests.
+            match plan_here(run, settings.is_quiet || !plans.is_empty()) {
+                Ok(plan) => {
+                    let files = (run.past.system.clone(), failed_code::version(&run.past.folder));
+                    let code =
+                        codes.entry(files).or_insert_with(|| failed_code::current_version(&plan));
+                    run.code = Some(code.clone());
+                    plans.insert(run.past.folder.root().to_owned(), plan);
+                }
+                // A checkout without the system's files says nothing about the fix.
+                Err(failure) => refusals.push(Failure { exit: Exit::Unknown, ..failure }),
+            }
+        }
+        if plans.is_empty() {
+            return Err(refusals.swap_remove(0));
+        }
+        refusals.iter().for_each(|refusal| announce(false, "Warning", &refusal.message));
+
+        // The replays run in turn if any of their systems needs that.
+        let jobs =
+            plans.values().map(|plan| Jobs::for_repeats(settings.jobs, RUNS_PER_PROCESSOR, plan));
+        let jobs = jobs.min_by_key(|jobs| matches!(jobs, Jobs::Measured { .. }));
         Ok(Self {
             settings,
-            signals,
-            began,
-            stamp,
-            plans: BTreeMap::new(),
-            copies: BTreeMap::new(),
+            signals: Signals::listen()?,
+            began: Instant::now(),
+            stamp: jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string(),
+            jobs: jobs.unwrap_or(Jobs::Fixed(1)),
+            plans,
         })
     }
 
-    /// Returns a player for the old code, which shares the time of this one. [`Self::add_copy`] gives it its runs.
-    pub(super) fn for_old_code(&self) -> Self {
-        Self {
-            settings: self.settings,
-            signals: self.signals.clone(),
-            began: self.began,
-            stamp: format!("{}-old", self.stamp),
-            plans: BTreeMap::new(),
-            copies: BTreeMap::new(),
-        }
+    pub(super) fn results_of(&self, failed: &RunFolder) -> PathBuf {
+        failed.retests().join(&self.stamp)
     }
 
-    /// Has the replays of `run` start in `directory`, where they have this `plan`.
-    pub(super) fn add_copy(&mut self, run: &RunFolder, directory: PathBuf, plan: Plan) {
-        self.plans.insert(run.root().to_owned(), plan);
-        self.copies.insert(run.root().to_owned(), directory);
-    }
-
-    pub(super) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
-    }
-
-    pub(super) fn is_interrupted(&self) -> bool {
-        self.signals.any()
-    }
-
-    pub(super) fn results_of(&self, retested: &RunFolder) -> PathBuf {
-        retested.retests().join(&self.stamp)
-    }
-
-    pub(super) fn exit(&self, retest: &dyn Retest) -> Exit {
-        if self.signals.any() { Exit::Interrupted } else { retest.exit() }
-    }
-
-    /// Returns the plan of a run in the current checkout. The first plan says which files it tests.
-    fn plan(&mut self, run: &RunFolder) -> Result<&Plan, Failure> {
-        let root = run.root();
-        if !self.plans.contains_key(root) {
-            let is_quiet = self.settings.is_quiet || !self.plans.is_empty();
-            let here = std::env::current_dir().unwrap_or_default();
-            // A checkout without the system's files says nothing about the fix, so the result is unknown.
-            let plan = plan_in(&here, run, is_quiet)
-                .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
-            self.plans.insert(root.to_owned(), plan);
-        }
-        Ok(&self.plans[root])
-    }
-
-    pub(super) fn settings_for(&mut self, run: &RunFolder) -> Result<RetestSettings, Failure> {
-        Ok(RetestSettings::of_version(TrialLog::new(self.plan(run)?).version()))
-    }
-
-    /// Returns the settings for the systems of all failed `runs`, and the first run that can be replayed. Warns of those
-    /// that cannot, and fails if none can.
-    pub(super) fn settings_for_series(
-        &mut self,
-        runs: &[PastRun],
-    ) -> Result<(RetestSettings, RunFolder), Failure> {
-        let mut settings = RetestSettings::of_version("");
-        let mut first = None;
-        let mut refusals = Vec::new();
-        // Runs that tested the same files then test the same files now, so these are hashed once.
-        let mut logs = BTreeMap::new();
-        for run in runs.iter().filter(|run| run.has_failed()) {
-            match self.plan(&run.folder) {
-                Ok(plan) => {
-                    let files = (&run.system, failed_code::version(&run.folder));
-                    let log = logs.entry(files).or_insert_with(|| TrialLog::new(plan));
-                    settings.logs_of_runs.insert(run.folder.root().to_owned(), log.clone());
-                    first.get_or_insert_with(|| run.folder.clone());
-                }
-                Err(failure) => {
-                    settings.refused.push(run.folder.clone());
-                    refusals.push(Failure { exit: Exit::Unknown, ..failure });
-                }
-            }
-        }
-
-        let Some(first) = first else { return Err(refusals.swap_remove(0)) };
-        for refusal in refusals {
-            announce(false, "Warning", &refusal.message);
-        }
-        Ok((settings, first))
-    }
-
-    /// Executes the `trials` of a crash state beside the nodes of the run that has kept it. Returns the new folder.
+    /// Executes the `trials` of a crash state beside the nodes of the run that has kept it.
     pub(super) fn try_state(
-        &mut self,
+        &self,
         run: &RunFolder,
         trials: Arc<KeptStateTrials>,
-    ) -> Result<RunFolder, Failure> {
-        let plan = self.plan(run)?.clone();
+    ) -> Result<(), Failure> {
+        let plan = &self.plans[run.root()];
         let folder =
             RunFolder::create(&self.results_of(run), "crash-state", &plan.workload, plan.seed)?;
         let options = engine::Options { kept_states: Some(trials), ..engine::Options::default() };
-        engine::execute(&plan, &folder, &options, Arc::new(NullSink), &self.signals)?;
-        Ok(folder)
+        engine::execute(plan, &folder, &options, Arc::new(NullSink), &self.signals).map(drop)
     }
 
-    /// Executes replays until the `retest` wants no more. They run in turn if any of their systems needs that.
+    /// Executes replays until the `retest` wants no more. `copies` has the directory with the old code of each failed
+    /// run, and is empty if the replays test the current checkout.
     pub(super) fn play(
         &mut self,
-        retest: &mut dyn Retest,
-        first: &RunFolder,
+        retest: &mut Retest,
+        copies: &BTreeMap<PathBuf, PathBuf>,
     ) -> Result<(), Failure> {
-        let PlaySettings { jobs, budget, is_quiet } = self.settings;
-        let all_jobs =
-            self.plans.values().map(|plan| Jobs::for_repeats(jobs, RUNS_PER_PROCESSOR, plan));
-        let mut jobs = all_jobs
-            .min_by_key(|jobs| matches!(jobs, Jobs::Measured { .. }))
-            .unwrap_or(Jobs::Fixed(1));
-        let mut pool = RunPool::new(&self.results_of(first), &self.signals)?;
-        let noun = if self.copies.is_empty() { "Run" } else { "Old run" };
-        let mut ended = 0;
-
-        while !self.signals.any() && self.began.elapsed() < budget {
-            while pool.running() < jobs.limit()
-                && let Some(replay) = retest.next(self.began.elapsed())
-            {
-                self.start(&mut pool, replay);
-            }
-            if !retest.is_waiting() {
-                break;
-            }
-
-            jobs.adjust(pool.running(), is_quiet);
-            let Some((replay, document)) = pool.wait_within(Throttle::INTERVAL) else { continue };
-            ended += 1;
-            let run = RunFolder::at(&self.results_of(&replay.retested).join(&document.run));
-            let outcome = retest.add(&replay, &run, &document);
-            let line = format!("{outcome}: {}", explanation::headline(&document));
-            announce(is_quiet, &format!("{noun} {ended}"), &line);
-        }
-        Ok(())
+        let PlaySettings { budget, is_quiet, .. } = self.settings;
+        let stamp =
+            if copies.is_empty() { self.stamp.clone() } else { format!("{}-old", self.stamp) };
+        let left = budget.saturating_sub(self.began.elapsed());
+        let deadline = Instant::now().checked_add(left);
+        let mut replays = Replays { retest, copies, stamp, deadline, is_quiet, ended: 0 };
+        drive(&mut replays, &mut self.jobs, &self.signals, is_quiet)
     }
+}
 
-    fn start(&self, pool: &mut RunPool<Replay>, replay: Replay) {
-        let mut command = command(&replay.original).with_switch("fail-fast", replay.fails_fast);
+/// The campaign of a retest.
+struct Replays<'a> {
+    retest: &'a mut Retest,
+    copies: &'a BTreeMap<PathBuf, PathBuf>,
+    stamp: String,
+    deadline: Option<Instant>,
+    is_quiet: bool,
+    ended: usize,
+}
+
+impl Campaign for Replays<'_> {
+    type Tag = Replay;
+
+    fn next(&mut self) -> Result<Option<RunOrder<Replay>>, Failure> {
+        let Some(replay) = self.retest.next() else { return Ok(None) };
+        let mut command = command(&replay.played).with_switch("fail-fast", replay.fails_fast);
         if let Some(limit) = replay.work_limit {
             command = command.with("time", duration::text(limit));
         }
-        let time = planned_time(&replay.original);
-        let directory = self.copies.get(replay.original.root()).cloned();
-        let results = absolute(&self.results_of(&replay.retested));
-        pool.add_in(&results, directory, replay, command, time);
+        Ok(Some(RunOrder {
+            command,
+            time: self.retest.originals[replay.position].planned_time,
+            results: absolute(&replay.failed.retests().join(&self.stamp)),
+            directory: self.copies.get(replay.failed.root()).cloned(),
+            tag: replay,
+        }))
     }
+
+    fn add(&mut self, replay: Replay, end: RunEnd) -> Result<(), Failure> {
+        if end.is_void() {
+            self.retest.cancel(&replay);
+            return Ok(());
+        }
+
+        let run = RunFolder::at(&replay.failed.retests().join(&self.stamp).join(&end.document.run));
+        let outcome = self.retest.add(&replay, &run, &end.document);
+        // The replays of a copy count only as a whole.
+        if self.copies.is_empty() {
+            self.retest.save();
+        }
+
+        self.ended += 1;
+        let noun = if self.copies.is_empty() { "Run" } else { "Old run" };
+        let line = format!("{outcome}: {}", explanation::headline(&end.document));
+        announce(self.is_quiet, &format!("{noun} {}", self.ended), &line);
+        Ok(())
+    }
+
+    fn demand(&self) -> Demand {
+        let is_late = self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        if is_late { Demand::Kill } else { Demand::Runs }
+    }
+}
+
+/// Returns the plan that the replays of `run` have in the current directory. If the system's file now excludes classes
+/// of that plan, they are noted in `run`, and its folder gets a plan without them.
+fn plan_here(run: &mut FailedRun, is_quiet: bool) -> Result<Plan, Failure> {
+    let here = std::env::current_dir().unwrap_or_default();
+    let folder = run.past.folder.clone();
+    let recorded = recorded_plan(&arguments(&folder, is_quiet)?, folder.root(), Some(&here))?;
+    run.excluded = recorded.excluded_classes()?;
+
+    if !run.excluded.is_empty() {
+        let text = format!(
+            "{} from {}, as the system excludes it",
+            run.excluded.join(", "),
+            folder.name()
+        );
+        announce(is_quiet, "Omitting", &text);
+        let mut plan = Plan::from(judging::read_plan(&folder)?);
+        plan.remove_classes(&run.excluded);
+
+        let reduced = run.played();
+        fs::create_dir_all(reduced.root()).map_err(ResultsError::io("create", reduced.root()))?;
+        plan.write_to(&reduced)?;
+        // This record says where the relative paths of the plan begin.
+        if let Ok(deployment) = fs::read_to_string(folder.deployment_json()) {
+            records::write_text(&reduced.deployment_json(), &deployment)?;
+        }
+    }
+    plan_in(&here, &run.played(), is_quiet)
 }
 
 /// Returns the plan of a replay of `run` that is started in the directory `checkout`.
 pub(super) fn plan_in(checkout: &Path, run: &RunFolder, is_quiet: bool) -> Result<Plan, Failure> {
-    let args = command(run).with_switch("quiet", is_quiet).parse()?.completed()?;
-    replay_plan(&args, run.root(), Some(checkout))
+    replay_plan(&arguments(run, is_quiet)?, run.root(), Some(checkout))
+}
+
+fn arguments(run: &RunFolder, is_quiet: bool) -> Result<RunArgs, Failure> {
+    command(run).with_switch("quiet", is_quiet).parse()?.completed()
 }
 
 /// A replay of the old code starts in another directory.

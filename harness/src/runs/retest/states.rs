@@ -5,7 +5,8 @@
 
 use super::counts::{RunCounts, StateCounts};
 use super::player::Player;
-use crate::batch::{FailureRate, KeptTrials, Played, TrialLog};
+use super::scope::Scope;
+use crate::batch::FailureRate;
 use crate::engine::crash_states::{KeptState, KeptStateTrials};
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::failures::Finding;
@@ -14,21 +15,23 @@ use reader::verdicts::{VerdictDocument, judging};
 use records::RunFolder;
 use records::crash_states::TrialResult;
 use records::values::exit::Exit;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most states that are tried for one failure.
 const MOST_STATES: usize = 4;
 
-/// What the kept states say about a failure.
-#[derive(Clone)]
-pub(super) struct StateEvidence {
-    pub(super) failure: Finding,
-    pub(super) counts: StateCounts,
-}
-
-pub(super) fn counts_of(all: &[StateEvidence], failure: &Finding) -> Option<StateCounts> {
-    let own = all.iter().find(|evidence| evidence.failure.signature == failure.signature);
-    own.map(|evidence| evidence.counts)
+/// Tries the states of each failure of the `scope`, and notes what they say.
+pub(super) fn try_all(player: &Player, scope: &mut Scope) {
+    let mut all = BTreeMap::new();
+    for (system, failure) in scope.sought() {
+        let runs =
+            scope.failed.iter().filter(|run| run.past.system == system && run.code.is_some());
+        let folders = Vec::from_iter(runs.map(|run| &run.past.folder));
+        let counts = try_states(player, &folders, failure);
+        all.extend(counts.map(|counts| ((system.to_owned(), failure.id()), counts)));
+    }
+    scope.states = all;
 }
 
 /// Returns the states of a run on which the server has ended with `failure`.
@@ -48,19 +51,18 @@ fn states_with(run: &RunFolder, failure: &Finding) -> Vec<KeptState> {
 }
 
 /// Tries the states that `runs` have kept for `failure`, and says what the server did. `None` if there are none.
-pub(super) fn try_states(
-    player: &mut Player,
-    runs: &[&RunFolder],
-    failure: &Finding,
-    log: &TrialLog,
-) -> Option<StateEvidence> {
+fn try_states(player: &Player, runs: &[&RunFolder], failure: &Finding) -> Option<StateCounts> {
     let of_run = |run| states_with(run, failure).into_iter().map(move |state| (run, state));
     let states = Vec::from_iter(runs.iter().copied().flat_map(of_run).take(MOST_STATES));
     if states.is_empty() {
         return None;
     }
 
-    let mut counts = counts_before(&states, runs, failure);
+    let mut counts = RunCounts::default();
+    for (_, KeptState { restart, .. }) in &states {
+        let failures = restart.failures.min(restart.starts);
+        counts.before = counts.before + FailureRate { failures, runs: restart.starts };
+    }
     let starts = counts.planned_passes().div_ceil(states.len());
     let amount = count(states.len() as u64, "crash state");
     announce(false, "Starting", &format!("the server on {amount} of {}", failure.id()));
@@ -87,36 +89,13 @@ pub(super) fn try_states(
         for result in &results {
             counts.add(outcome(result));
         }
-        // If this version fails in a replay all the same, its passes show that the state does not stand for the failure.
-        if let Ok(folder) = &tried {
-            for _ in results.iter().filter(|result| is_pass(result)) {
-                log.keep(run, failure, &Played::kept_state(), (folder, &[]), TrialOutcome::Passed);
-            }
-        }
         if !has_passed_all {
             break;
         }
     }
 
     let shows_fix = has_passed_all && counts.exit() == Exit::Valid;
-    let counts = StateCounts { before: counts.before, now: counts.now(), shows_fix };
-    Some(StateEvidence { failure: failure.clone(), counts })
-}
-
-/// Returns how often the versions with the failure have ended on the `states`.
-fn counts_before(
-    states: &[(&RunFolder, KeptState)],
-    runs: &[&RunFolder],
-    failure: &Finding,
-) -> RunCounts {
-    let trials = KeptTrials::read_all(runs, failure);
-    let latest = trials.latest_rate(&Played::kept_state());
-    let mut before = trials.rate(&Played::kept_state());
-    for (_, KeptState { restart, .. }) in states {
-        before = before
-            + FailureRate { failures: restart.failures.min(restart.starts), runs: restart.starts };
-    }
-    RunCounts { before, latest, ..RunCounts::default() }
+    Some(StateCounts { before: counts.before, now: counts.now(), shows_fix })
 }
 
 fn is_pass(result: &TrialResult) -> bool {

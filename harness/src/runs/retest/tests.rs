@@ -1,22 +1,26 @@
 //! Retests of made-up runs, which have a plan and a verdict.
 
-use super::Status::{AlsoFound, Fixed, NotFixed, Unknown};
+use super::Status::{Fixed, NotFixed, Unknown};
 use super::counts::StateCounts;
-use super::result::Doubt;
+use super::original::Work;
 use super::*;
-use crate::batch::{CopyTrials, FailureRate, SeriesTrials, failed_code};
+use crate::batch::{FailureRate, RunRow, failed_code, trials};
+use crate::nights::past::{PastRun, PastRuns};
 use faults::Random;
 use reader::verdicts::failures::{Finding, Gravity};
-use reader::verdicts::{Check, OutcomeCounts, Verdict};
+use reader::verdicts::{Check, OutcomeCounts, Verdict, VerdictDocument};
+use records::RunFolder;
 use records::limits::{Limit, LimitNote};
+use records::values::exit::Exit;
 use records::values::seed::Seed;
 use runner::plans::{Plan, Request};
 use serde_json::{from_value, json};
 use std::sync::LazyLock;
+use std::time::Duration;
 use tempfile::TempDir;
 
-/// The folders of the old code's replays sort after those of other retests.
-const FIRST_OLD_REPLAY: usize = 1_000;
+/// Gives the words of a replay, from the number of its original and its own number.
+type Code = fn(usize, usize) -> &'static str;
 
 static PLAN: LazyLock<Plan> =
     LazyLock::new(|| Plan::resolve(&Request::default(), Seed(1)).unwrap());
@@ -31,11 +35,10 @@ fn crash(text: &str) -> Finding {
 }
 
 /// Returns a complete run with a failure for each word: a kind of wrong answer if it has a dash, or else the error of a
-/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes, `cut` for a run that
-/// ended before it had tested anything, and `instant` for a run that took no time.
+/// crash, with `~` for a space. The word `slow` stands for a tenth of the usual successes, and `cut` for a run that
+/// ended before it had tested anything.
 fn document(words: &str) -> VerdictDocument {
-    let failures =
-        words.split_whitespace().filter(|word| !["slow", "cut", "instant"].contains(word));
+    let failures = words.split_whitespace().filter(|word| !["slow", "cut"].contains(word));
     let (kinds, errors): (Vec<_>, Vec<_>) = failures.partition(|word| word.contains('-'));
     let answers = kinds.iter().map(|kind| Finding::of_answer_kind((*kind).to_owned().into()));
     let check = |name, found: Vec<Finding>| {
@@ -54,101 +57,132 @@ fn document(words: &str) -> VerdictDocument {
     let mut document = VerdictDocument::of("", checks);
     let ok = if words.contains("slow") { 100 } else { 1_000 };
     document.counts.insert("write".to_owned(), OutcomeCounts { ok, ..OutcomeCounts::default() });
-    document.seconds.run = if words.contains("instant") { 0.0 } else { PLAN.time.as_secs_f64() };
+    document.seconds.run = PLAN.time.as_secs_f64();
     document
+}
+
+fn write_run(folder: &RunFolder, document: &VerdictDocument) {
+    std::fs::create_dir_all(folder.root()).unwrap();
+    PLAN.write_to(folder).unwrap();
+    records::write_json(&folder.verdict(), document).unwrap();
 }
 
 /// A series on the version `old`.
 struct Series {
-    top: TempDir,
-    runs: Vec<PastRun>,
+    _top: TempDir,
+    scope: Scope,
 }
 
 impl Series {
     /// Commas separate the words of the runs.
-    fn of(runs: &str) -> Self {
-        let mut series = Self { top: tempfile::tempdir().unwrap(), runs: Vec::new() };
-        let mut trials = SeriesTrials::default().with_version("old");
-        for (number, words) in runs.split(',').enumerate() {
-            let folder = RunFolder::at(&series.top.path().join(number.to_string()));
+    fn of(words_of_runs: &str) -> Self {
+        let top = tempfile::tempdir().unwrap();
+        let mut runs = Vec::new();
+        for (number, words) in words_of_runs.split(',').enumerate() {
+            let folder = RunFolder::at(&top.path().join(number.to_string()));
             let document = document(words);
             if document.verdict == Verdict::Invalid {
-                std::fs::create_dir(folder.root()).unwrap();
-                PLAN.write_to(&folder).unwrap();
-                records::write_json(&folder.verdict(), &document).unwrap();
+                write_run(&folder, &document);
                 failed_code::keep_version(&folder, "old");
             }
-            trials.add(&PLAN, Vec::new(), &folder, &document);
-            series.runs.push(PastRun::of(&folder, &document));
+            runs.push(PastRun::new(folder, &document.failures));
         }
-        series
+        Self { _top: top, scope: Scope::of_series(PastRuns { runs, gaps: Vec::new() }) }
     }
 
-    fn retest(&self, version: &str) -> SeriesRetest {
-        SeriesRetest::new(self.runs.clone(), None, &RetestSettings::of_version(version))
+    fn on(&self, version: &str) -> Scope {
+        let mut scope = self.scope.clone();
+        scope.failed.iter_mut().for_each(|run| run.code = Some(version.to_owned()));
+        scope
     }
 
-    /// Measures the old code, and returns how many replays that took. `words` is as for [`play`].
-    fn measure(&self, words: impl FnMut(usize, usize) -> &'static str) -> usize {
-        let trials = CopyTrials::default();
-        let settings = RetestSettings::of_version("new").for_old_code("old", &trials);
-        let mut measurement = SeriesRetest::new(self.runs.clone(), None, &settings);
-        let played = play_from(FIRST_OLD_REPLAY, &mut measurement, words);
-        trials.commit();
-        played
+    /// Plays a retest of this version.
+    fn retest(&self, version: &str, code: Code) -> Retest {
+        played(&self.on(version), code)
+    }
+
+    /// Measures the old code, and returns how many replays that took.
+    fn measure(&self, code: impl FnMut(usize, usize) -> &'static str) -> usize {
+        replays(&played(&self.on("new").of_old_code(|_| Some("old".to_owned())), code))
+    }
+
+    /// Returns the counts of the first failure, before any replay of a new version.
+    fn counts(&self) -> counts::RunCounts {
+        *Retest::new(&self.on("newest")).answers[0].counts()
+    }
+
+    /// Notes that a shrunk schedule of the first run has failed in ten of ten runs. Its number as an original is 100.
+    fn shrink(&self, words: &str) {
+        let failed = &self.scope.failed[0].past.folder;
+        let example = RunFolder::at(&failed.shrink_trials().join("100"));
+        write_run(&example, &document(words));
+        for _ in 0..10 {
+            trials::append(
+                failed,
+                &RunRow::new(failed, &example, &document(words), "small", "old"),
+            );
+        }
     }
 }
 
-/// Plays a retest in no time. `words` gets the number of the original and that of the replay. Returns how many it played.
-fn play(retest: &mut dyn Retest, words: impl FnMut(usize, usize) -> &'static str) -> usize {
-    play_from(0, retest, words)
-}
-
-/// Like [`play`]. The names of the replays' folders count from `first`.
-fn play_from(
-    first: usize,
-    retest: &mut dyn Retest,
-    mut words: impl FnMut(usize, usize) -> &'static str,
-) -> usize {
-    let mut played = 0;
-    while let Some(replay) = retest.next(Duration::ZERO) {
-        let original = replay.original.name().parse().unwrap();
-        let run = RunFolder::at(&replay.retested.retests().join(format!("{:04}", first + played)));
-        retest.add(&replay, &run, &document(words(original, played)));
-        played += 1;
+/// Plays a retest in no time.
+fn played(scope: &Scope, mut code: impl FnMut(usize, usize) -> &'static str) -> Retest {
+    let mut retest = Retest::new(scope);
+    for number in 0.. {
+        let Some(replay) = retest.next() else { break };
+        let original = replay.played.name().parse().or_else(|_| replay.failed.name().parse());
+        let run = RunFolder::at(&replay.failed.retests().join(format!("{number:04}")));
+        retest.add(&replay, &run, &document(code(original.unwrap(), number)));
     }
-    played
+    retest.save();
+    retest
 }
 
-fn statuses(retest: &dyn Retest) -> Vec<Status> {
-    retest.results().iter().map(RetestResult::status).collect()
+fn replays(retest: &Retest) -> usize {
+    retest.originals.iter().map(|original| original.started).sum()
+}
+
+fn statuses(retest: &Retest) -> Vec<Status> {
+    retest.answers.iter().map(answer::Answer::status).collect()
 }
 
 #[test]
-fn each_failure_of_a_series_gets_its_own_answer() {
-    type Code = fn(usize, usize) -> &'static str;
-    let rows: [(Code, &[Status], Exit, &str); 5] = [
-        (|_, _| "", &[Fixed, Fixed], Exit::Valid, "both are fixed"),
-        (|run, _| if run > 1 { "b" } else { "" }, &[Fixed, NotFixed], Exit::Invalid, "one remains"),
+fn each_failure_gets_its_own_answer_and_the_worst_decides() {
+    let rows: [(Code, [Status; 2], Exit, &str); 5] = [
+        (|_, _| "", [Fixed, Fixed], Exit::Valid, "both are fixed"),
+        (|run, _| if run > 1 { "b" } else { "" }, [Fixed, NotFixed], Exit::Invalid, "one remains"),
         (
-            |run, _| if run == 3 { "a" } else { "" },
-            &[NotFixed, Fixed],
+            |run, _| if run == 5 { "a" } else { "" },
+            [NotFixed, Fixed],
             Exit::Invalid,
-            "one of its runs had a second bug with that id",
+            "one has moved to a run that did not have it",
         ),
         (
             |_, replay| if replay == 2 { "c" } else { "" },
-            &[Unknown, Unknown, AlsoFound],
-            Exit::Invalid,
+            [Unknown, Unknown],
+            Exit::Unknown,
             "either crash may have got another message",
         ),
-        (|_, _| "slow", &[Unknown, Unknown], Exit::Unknown, "the server hardly works"),
+        (|_, _| "slow", [Unknown, Unknown], Exit::Unknown, "the server hardly works"),
     ];
     for (code, expected, exit, why) in rows {
-        let series = Series::of("a, a, a b, a b, b, b");
-        let mut retest = series.retest("new");
-        play(&mut retest, code);
-        assert_eq!((&statuses(&retest)[..], retest.exit()), (expected, exit), "{why}");
+        let retest = Series::of("a, a, a b, a b, b, b").retest("new", code);
+        assert_eq!((statuses(&retest), retest.exit()), (expected.to_vec(), exit), "{why}");
+    }
+}
+
+#[test]
+fn a_chosen_failure_decides_alone_and_otherwise_any_failure_of_a_replay_counts() {
+    let series = Series::of("a, a, a, a, a b");
+    let mut chosen = series.on("new");
+    chosen.wanted = Some(crash("a").id());
+    let mut first_run = series.on("newer");
+    first_run.failed.truncate(1);
+
+    for (scope, exit) in [(chosen, Exit::Valid), (first_run, Exit::Unknown)] {
+        let retest = played(&scope, |_, _| "b");
+        assert_eq!(statuses(&retest), [Fixed], "the old code had the other crash too");
+        assert_eq!((retest.also_found.len(), retest.exit()), (1, exit));
     }
 }
 
@@ -157,132 +191,90 @@ fn similar_crashes_with_two_ids_do_not_share_a_rate() {
     let [bare, placed] = ["a ·", "a · main"].map(crash);
     assert!(bare.signature.may_equal(&placed.signature), "another build could have either");
 
-    let series = Series::of("a~·, a~·, a~·, a~·, a~·~main");
-    let before = series.retest("new").results().into_iter().map(|result| result.counts.before);
-    assert_eq!(
-        Vec::from_iter(before.map(|rate| rate.failures)),
-        [4, 1],
-        "each id counts only its own runs"
-    );
+    let retest = Retest::new(&Series::of("a~·, a~·, a~·, a~·, a~·~main").on("new"));
+    let failures = Vec::from_iter(retest.answers.iter().map(|it| it.counts().before.failures));
+    assert_eq!(failures, [4, 1], "each id counts only its own runs");
 }
 
 #[test]
 fn a_series_needs_the_passes_that_its_rate_demands() {
-    for (runs, expected, replays, why) in [
+    for (runs, expected, count, why) in [
         ("a, a, a, a", Fixed, 6, "no fix has fewer passes"),
         ("a, a, a, ", Fixed, 11, "3 of 4 against 0 of 11 has a chance below 1 %"),
         ("a, a, a, a, a, a, a, a", Fixed, 8, "each failed run is replayed"),
         ("a, , , ", Unknown, 6, "one failure gives no rate"),
         (&format!("a, a{}", ",".repeat(30)), Unknown, 6, "the passes before make it rare"),
     ] {
-        let series = Series::of(runs);
-        let mut retest = series.retest("new");
-        assert_eq!(play(&mut retest, |_, _| ""), replays, "{why}");
-        assert_eq!(statuses(&retest), [expected], "{why}");
+        let retest = Series::of(runs).retest("new", |_, _| "");
+        assert_eq!((statuses(&retest), replays(&retest)), (vec![expected], count), "{why}");
     }
 }
 
 #[test]
-fn the_runs_of_one_failure_cannot_fix_another() {
-    // The runs 0 to 2 never test for `a` again, so the many passes of the others must not count.
-    let series = Series::of("a, a, a, b, b, b");
-    let mut retest = series.retest("new");
-    play(&mut retest, |run, replay| if run < 3 && replay > 5 { "slow" } else { "" });
-    assert_eq!(retest.results()[0].counts.passes, 6, "one pass of each run");
-    assert_eq!(statuses(&retest)[0], Unknown);
+fn only_runs_with_the_setup_of_a_failed_run_count() {
+    let mut series = Series::of("a, a, , ");
+    series.scope.series[3].setup = "steered".to_owned();
+    assert_eq!(series.counts().before, FailureRate { failures: 2, runs: 3 });
 }
 
 #[test]
-fn unchanged_files_and_deleted_runs_give_no_fix() {
-    let series = Series::of("a, a, a, a, a");
-    let mut unchanged = series.retest("old");
-    play(&mut unchanged, |_, _| "");
-    assert_eq!(statuses(&unchanged), [Unknown], "only the machine can explain the passes");
+fn one_run_cannot_supply_the_passes_of_another() {
+    // Run 0 never tests for the failure again, and may have had a second bug with that id.
+    let retest = Series::of("a, a, a, a").retest("new", |run, _| if run == 0 { "cut" } else { "" });
+    assert_eq!((retest.answers[0].counts().passes, statuses(&retest)), (3, vec![Unknown]));
+}
 
-    let mut damaged = series.retest("new");
-    damaged.gaps.push("a line is damaged".to_owned());
-    play(&mut damaged, |_, _| "");
+#[test]
+fn unchanged_files_and_missing_runs_give_no_pass() {
+    let series = Series::of("a, a, a, a, a");
+    assert_eq!(statuses(&series.retest("old", |_, _| "")), [Unknown], "nothing has changed");
+
+    let damaged = played(&Scope { gaps: vec![String::new()], ..series.on("new") }, |_, _| "");
     let answer = (statuses(&damaged), damaged.exit());
     assert_eq!(answer, (vec![Fixed], Exit::Unknown), "the lost run may have had another failure");
 
-    std::fs::remove_dir_all(series.runs[4].folder.root()).unwrap();
-    let mut incomplete = series.retest("new");
-    play(&mut incomplete, |_, _| "");
-    assert_eq!(statuses(&incomplete), [Unknown], "the deleted run may have had another bug");
+    let mut incomplete = series.on("new");
+    incomplete.failed[4].code = None;
+    let statuses = statuses(&played(&incomplete, |_, _| ""));
+    assert_eq!(statuses, [Unknown], "the run that cannot be replayed may have had another bug");
 }
 
 #[test]
-fn a_failure_that_is_decided_gets_no_more_runs_and_the_budget_ends_the_rest() {
-    let series = Series::of("a, a, a, ");
-    assert_eq!(play(&mut series.retest("new"), |_, _| "a"), 1, "one failure decides");
-
-    let mut retest = series.retest("newer");
-    let late = retest.budget().unwrap();
-    let replays = std::iter::from_fn(|| retest.next(late)).count();
-    assert_eq!(replays, 3, "each failed run is still replayed once");
-}
-
-#[test]
-fn whole_replays_of_runs_that_ended_early_leave_time_for_the_passes() {
-    let series = Series::of(&format!("a, a, a, a{}", ", b cut instant".repeat(20)));
-    let settings = RetestSettings::of_version("new");
-    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
-
-    let mut played = 0;
-    while let Some(replay) = retest.next(PLAN.time * played) {
-        let run = RunFolder::at(&replay.retested.retests().join(played.to_string()));
-        retest.add(&replay, &run, &document(""));
-        played += 1;
-    }
-    assert_eq!((played, retest.exit()), (26, Exit::Valid), "each run once, and two more passes");
-}
-
-#[test]
-fn a_partial_fix_raises_the_bar_for_the_next_retest_of_a_series() {
+fn a_partial_fix_raises_the_bar_for_the_next_and_is_never_fixed_itself() {
     let series = Series::of("a, a, a, a");
-    play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
-    let needed = series.retest("new").results()[0].counts.needed_passes();
-    assert_eq!(needed, Some(26), "at a rate of 1 in 6, 25 passes are still too likely");
+    let half = series.retest("half", |_, replay| if replay == 5 { "a" } else { "" });
+    assert_eq!(
+        (statuses(&half), replays(&half)),
+        (vec![NotFixed], 12),
+        "it seeks a second failure"
+    );
+    assert_eq!(series.counts().needed_passes(), Some(53), "at 1 in 12, 52 passes are too likely");
+    assert_eq!(statuses(&series.retest("half", |_, _| "")), [Unknown], "these files have failed");
 }
 
 #[test]
 fn a_retest_before_the_fix_measures_the_rate_of_a_single_failure() {
     let series = Series::of("a, , , ");
-    assert_eq!(play(&mut series.retest("old"), |_, _| "a"), 4, "four failures give a rate");
-
-    let mut retest = series.retest("new");
-    play(&mut retest, |_, _| "");
-    let before = retest.results()[0].counts.before;
-    assert_eq!((before, retest.exit()), (FailureRate { failures: 4, runs: 4 }, Exit::Valid));
+    assert_eq!(replays(&series.retest("old", |_, _| "a")), 4, "four failures give a rate");
+    assert_eq!(series.counts().before, FailureRate { failures: 4, runs: 4 });
+    assert_eq!(series.retest("new", |_, _| "").exit(), Exit::Valid);
 }
 
 #[test]
-fn the_old_code_is_played_until_its_rate_is_known_or_useless() {
-    type Code = fn(usize, usize) -> &'static str;
+fn the_old_code_is_played_once_until_its_rate_is_known_or_useless() {
     let rows: [(&str, Code, usize, Status, &str); 6] = [
         ("a, , , ", |_, _| "a", 4, Fixed, "four failed replays replace the other seeds"),
         ("a, , , ", |_, replay| ["a", ""][replay % 2], 7, Fixed, "4 of 7 take more passes"),
         ("a, , , ", |_, _| "", 6, Unknown, "the replays cannot show the failure on any code"),
-        ("a, , , ", |_, _| "missing~file", 3, Unknown, "the copy does not start"),
         ("a, a, a, a", |_, _| "a", 0, Fixed, "the series has given the rate"),
         ("a b, , , ", |_, _| "a b", 4, Fixed, "one replay counts for both failures"),
+        ("a", |_, _| "a", 4, Fixed, "one run that was picked for failing gives no rate"),
     ];
-    for (runs, code, replays, expected, why) in rows {
+    for (runs, code, count, expected, why) in rows {
         let series = Series::of(runs);
-        assert_eq!(series.measure(code), replays, "{why}");
-
-        let mut retest = series.retest("new");
-        play(&mut retest, |_, _| "");
-        assert!(statuses(&retest).iter().all(|status| *status == expected), "{why}");
-    }
-}
-
-#[test]
-fn the_old_code_is_measured_once() {
-    for words in ["a", ""] {
-        let series = Series::of("a, , , ");
-        series.measure(|_, _| words);
-        assert_eq!(series.measure(|_, _| words), 0, "with `{words}`");
+        assert_eq!([series.measure(code), series.measure(code)], [count, 0], "{why}");
+        let statuses = statuses(&series.retest("new", |_, _| ""));
+        assert!(statuses.iter().all(|status| *status == expected), "{why}");
     }
 }
 
@@ -290,83 +282,82 @@ fn the_old_code_is_measured_once() {
 fn a_copy_that_never_has_the_failure_says_nothing_about_the_old_code() {
     let series = Series::of("a, a, , ");
     // The copy has run the new code, in which the crash has another message.
-    series.measure(|_, replay| if replay == 0 { "b" } else { "" });
+    let code: Code = |_, replay| if replay == 0 { "b" } else { "" };
+    series.measure(code);
 
-    let mut retest = series.retest("new");
-    let before = retest.results()[0].counts.before;
-    assert_eq!(before, FailureRate { failures: 2, runs: 4 }, "its passes do not lower the rate");
-    play(&mut retest, |_, replay| if replay == 0 { "b" } else { "" });
-    assert_eq!(statuses(&retest), [Unknown, AlsoFound], "its crash is not known to be another");
-}
-
-#[test]
-fn a_replay_that_is_too_short_for_a_failure_does_not_raise_its_rate() {
-    let series = Series::of("a, , , ");
-    let mut retest = series.retest("old");
-    let replay = retest.next(Duration::ZERO).unwrap();
-    let cut = Replay { work_limit: Some(Duration::from_secs(1)), ..replay };
-    retest.add(&cut, &RunFolder::at(&cut.retested.retests().join("0")), &document("a"));
-
-    assert_eq!(statuses(&retest), [NotFixed]);
-    let before = series.retest("new").results()[0].counts.before;
-    assert_eq!(before, FailureRate { failures: 1, runs: 4 }, "its pass would not have counted");
-}
-
-#[test]
-fn the_old_code_does_not_hide_the_rate_of_a_partial_fix() {
-    let series = Series::of("a, , , ");
-    play(&mut series.retest("half"), |_, replay| if replay == 5 { "a" } else { "" });
-    // These replays are the last in the file, but their version is the older one.
-    series.measure(|_, _| "a");
-
-    let latest = series.retest("new").results()[0].counts.latest;
-    assert_eq!(latest, FailureRate { failures: 1, runs: 6 });
-}
-
-#[test]
-fn a_run_without_a_series_knows_its_old_code() {
-    let series = Series::of("a");
-    let failed = &series.runs[0].folder;
-    std::fs::remove_file(failed.root().join("trials.jsonl")).unwrap();
-    let all = [crash("a")];
-    let retest_of =
-        |version| RunRetest::new(failed, &all, &all[0], &RetestSettings::of_version(version));
-    assert_eq!(retest_of("old").results()[0].doubt, Some(Doubt::SameFiles), "no trial says so");
-
-    let trials = CopyTrials::default();
-    let settings = RetestSettings::of_version("new").for_old_code("old", &trials);
-    let mut measurement = RunRetest::of_own_plan(failed, &all, &all[0], &settings);
-    assert_eq!(play(&mut measurement, |_, _| "a"), 4);
-    assert!(!retest_of("new").counts().can_show_fix(), "an unfinished measurement does not count");
-
-    trials.commit();
-    let mut retest = retest_of("new");
-    assert_eq!((play(&mut retest, |_, _| ""), retest.exit()), (6, Exit::Valid));
+    let before = FailureRate { failures: 2, runs: 4 };
+    assert_eq!(series.counts().before, before, "its passes do not lower the rate");
+    assert_eq!(statuses(&series.retest("new", code)), [Unknown], "its crash is still a new one");
 }
 
 #[test]
 fn a_missed_write_neither_accuses_a_loss_nor_goes_unreported() {
-    let series = Series::of("lost-write, lost-write, lost-write, lost-write, missed-write");
-    let mut retest = series.retest("new");
-    play(&mut retest, |_, replay| if replay == 4 { "missed-write" } else { "" });
-    assert_eq!((statuses(&retest), retest.exit()), (vec![Unknown, AlsoFound], Exit::Invalid));
+    let series = Series::of("lost-write, lost-write, lost-write, lost-write");
+    let retest = series.retest("new", |_, replay| if replay == 4 { "missed-write" } else { "" });
+    assert_eq!((statuses(&retest), retest.also_found.len()), (vec![Unknown], 1));
+}
+
+#[test]
+fn a_shrunk_schedule_supplies_the_passes_and_the_own_plan_must_pass_too() {
+    let remains = "the shrunk failure went from 10 of 10 to 0 of 6; another loss remains";
+    let rows: [(Code, Status, bool, &str); 4] = [
+        (|_, _| "", Fixed, false, "both pass"),
+        (|run, _| if run == 0 { "lost-write" } else { "" }, NotFixed, true, "a second bug remains"),
+        (|run, _| if run == 0 { "cut" } else { "" }, Unknown, false, "the own plan tests nothing"),
+        (|run, _| if run == 0 { "" } else { "lost-write" }, NotFixed, false, "the bug remains"),
+    ];
+    for (code, expected, shows_progress, why) in rows {
+        let series = Series::of("lost-write");
+        series.shrink("lost-write");
+        assert_eq!(series.measure(code), 0, "the rate is known");
+
+        let retest = series.retest("new", code);
+        assert_eq!(statuses(&retest), [expected], "{why}");
+        let progress = summary::progress(&retest.answers[0]);
+        assert_eq!(progress.as_deref() == Some(remains), shows_progress, "{why}: {progress:?}");
+    }
+}
+
+#[test]
+fn a_run_without_an_excluded_class_must_still_fail_on_the_old_code() {
+    let rows: [(Code, Status, &str); 2] = [
+        (|_, _| "a", Fixed, "the failure needs no pause"),
+        (|run, _| if run == 0 { "" } else { "a" }, Unknown, "the first run's failure needed it"),
+    ];
+    for (old_code, expected, why) in rows {
+        let mut series = Series::of("a, a, a, a, a");
+        series.scope.failed[0].excluded = vec!["pause".to_owned()];
+        series.measure(old_code);
+        assert_eq!(statuses(&series.retest("new", |_, _| "")), [expected], "{why}");
+    }
+}
+
+#[test]
+fn a_replay_that_ends_early_is_no_pass_at_full_length() {
+    let series = Series::of("a, a, a, a");
+    let mut retest = Retest::new(&series.on("new"));
+    let replay = retest.next().unwrap();
+    assert_eq!(replay.work_limit, None, "the first replay of a run has the full length");
+
+    let cut = Replay { work_limit: Some(Duration::from_secs(1)), ..replay };
+    retest.add(&cut, &RunFolder::at(&cut.failed.retests()), &document(""));
+    assert!(retest.answers[0].own.members[0].needs_whole_pass);
 }
 
 #[test]
 fn crash_states_that_start_replace_a_rate_but_not_the_replays() {
-    for (shows_fix, words, expected, why) in [
-        (true, "", Fixed, "the states and the replays pass"),
-        (true, "a", NotFixed, "the state did not stand for the failure"),
-        (false, "", Unknown, "the state fails, and one failed run gives no rate"),
-    ] {
+    let rows: [(bool, Code, Status, &str); 3] = [
+        (true, |_, _| "", Fixed, "the states and the replays pass"),
+        (true, |_, _| "a", NotFixed, "the state did not stand for the failure"),
+        (false, |_, _| "", Unknown, "the state fails, and one failed run gives no rate"),
+    ];
+    for (shows_fix, code, expected, why) in rows {
         let series = Series::of("a, , , ");
+        let mut scope = series.on("new");
         let rate = FailureRate::default();
         let counts = StateCounts { before: rate, now: rate, shows_fix };
-        let mut settings = RetestSettings::of_version("new");
-        settings.states.push(StateEvidence { failure: crash("a"), counts });
-        let mut retest = SeriesRetest::new(series.runs.clone(), None, &settings);
-        play(&mut retest, |_, _| words);
-        assert_eq!(statuses(&retest), [expected], "{why}");
+        scope.states.insert((String::new(), crash("a").id()), counts);
+        assert_eq!(statuses(&played(&scope, code)), [expected], "{why}");
     }
 }
 
@@ -385,131 +376,24 @@ fn luck_rarely_fixes_a_failure_of_a_series() {
             if has_copy {
                 series.measure(|run, _| words(run));
             }
-
-            let mut retest = series.retest("new");
-            play(&mut retest, |run, _| words(run));
-            fixed += u64::from(statuses(&retest) == [Fixed]);
+            fixed +=
+                u64::from(statuses(&played(&series.on("new"), |run, _| words(run))) == [Fixed]);
         }
         assert!(fixed * 100 <= SERIES, "{fixed} of {SERIES}; with a copy: {has_copy}");
     }
 }
 
 #[test]
-fn one_run_is_not_fixed_by_another_message_less_work_or_the_same_files() {
-    type Code = fn(usize, usize) -> &'static str;
-    let rows: [(&str, Code, Status, &str); 5] = [
-        ("new", |_, _| "", Fixed, "the crash is gone"),
-        ("new", |_, _| "b", Fixed, "the old code had the other crash too"),
-        ("new", |_, replay| ["", "c"][replay % 2], Unknown, "every second run has a new crash"),
-        ("new", |_, _| "slow", Unknown, "the server hardly works"),
-        ("old", |_, _| "", Unknown, "nothing has changed"),
-    ];
-    for (version, code, expected, why) in rows {
-        let series = Series::of("a, a, a, a, a b");
-        let settings = RetestSettings::of_version(version);
-        let mut retest =
-            RunRetest::new(&series.runs[0].folder, &[crash("a")], &crash("a"), &settings);
-        play(&mut retest, code);
-        assert_eq!(statuses(&retest)[0], expected, "{why}");
-    }
-}
-
-#[test]
-fn a_replay_that_skips_the_higher_rates_of_its_original_does_not_pass() {
-    let series = Series::of("a, a, a, a, a");
-    let periods = [500, 2, 100]
-        .map(|rate| serde_json::json!({"rate_per_second": rate, "from": "0s", "until": "1s"}));
-    let file = serde_json::json!({"rates": 1, "periods": periods});
-    let failed = &series.runs[0].folder;
-    records::write_json(&failed.root().join("rates.json"), &file).unwrap();
-
-    let settings = RetestSettings::of_version("new");
-    let mut retest = RunRetest::new(failed, &[crash("a")], &crash("a"), &settings);
-    play(&mut retest, |_, _| "");
-    assert_eq!((retest.counts().passes, retest.exit()), (0, Exit::Unknown));
-}
-
-#[test]
 fn a_replay_whose_data_has_left_the_simulated_disk_does_not_pass() {
-    let series = Series::of("a, a, a, a");
-    let mut retest = series.retest("new");
-    while let Some(replay) = retest.next(Duration::ZERO) {
-        let run = RunFolder::at(&replay.retested.retests());
-        std::fs::create_dir_all(run.root()).unwrap();
-        LimitNote::of_run(Limit::OutsideData, "").append_to(&run.limits()).unwrap();
-        retest.add(&replay, &run, &document(""));
-    }
-    assert_eq!((retest.results()[0].counts.passes, retest.exit()), (0, Exit::Unknown));
-}
-
-#[test]
-fn a_power_loss_that_spares_a_file_shows_no_fix_even_if_the_original_did_so() {
-    let series = Series::of("a");
-    let run = &series.runs[0].folder;
-    LimitNote::of_run(Limit::OutsideData, "").append_to(&run.limits()).unwrap();
-
-    let original = original::Original::read(run);
-    for (class, passes) in [("power-loss", false), ("partition", true)] {
+    let series = Series::of("a, a");
+    let [original, replay] = [0, 1].map(|run| &series.scope.failed[run].past.folder);
+    let passes = |class: &str| {
         let failure = Finding { faults_before: [class.to_owned()].into(), ..crash("a") };
-        assert_eq!(original.shortfall(&failure, run, &document("")).is_none(), passes, "{class}");
-    }
-}
+        Work::read(original).shortfall(&failure, replay, &document("")).is_none()
+    };
 
-#[test]
-fn a_failure_that_has_moved_to_another_run_is_not_fixed() {
-    // The other failure may have ended its run before this one was due.
-    for runs in ["a, a, a, a, b", "a, a, a, a, b cut"] {
-        let series = Series::of(runs);
-        let only_a = || {
-            let settings = RetestSettings::of_version("new");
-            SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings)
-        };
-
-        let mut retest = only_a();
-        play(&mut retest, |run, _| if run == 4 { "a" } else { "" });
-        assert_eq!(statuses(&retest), [NotFixed], "{runs}: the last run is replayed too");
-
-        let mut lucky = only_a();
-        play(&mut lucky, |_, _| "");
-        assert_eq!(statuses(&lucky), [Unknown], "{runs}: these files are known to fail");
-    }
-}
-
-#[test]
-fn a_run_that_never_tested_for_a_failure_is_replayed_whole_and_may_show_its_successor() {
-    let series = Series::of("a, a, a, a, b cut");
-    let settings = RetestSettings::of_version("new");
-    let only_a = || SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
-
-    let mut retest = only_a();
-    let early = Some(Duration::from_secs(9));
-    retest.followed[0].time_to_outlast = early;
-    let replays = std::iter::from_fn(|| retest.next(Duration::ZERO)).take(5);
-    let limits = Vec::from_iter(replays.map(|replay| replay.work_limit));
-    assert_eq!(limits, [early, early, early, early, None]);
-
-    let mut retest = only_a();
-    play(&mut retest, |run, _| if run == 4 { "c" } else { "" });
-    assert_eq!(statuses(&retest), [Unknown, AlsoFound], "the crash may have got another message");
-}
-
-#[test]
-fn the_replay_of_a_run_that_never_tested_for_a_failure_is_no_pass() {
-    let series = Series::of("a, a, a, a, b cut");
-    let settings = RetestSettings::of_version("new");
-    let mut retest = SeriesRetest::new(series.runs.clone(), Some(&crash("a")), &settings);
-    let replays = play(&mut retest, |_, _| "");
-    assert_eq!((replays, retest.results()[0].counts.passes), (7, 6));
-}
-
-#[test]
-fn a_series_in_which_every_run_failed_counts_beside_the_replays() {
-    let series = Series::of("a");
-    series.measure(|_, _| "a");
-
-    let settings = RetestSettings::of_version("new");
-    let of_run = RunRetest::new(&series.runs[0].folder, &[crash("a")], &crash("a"), &settings);
-    for before in [of_run.counts().before, series.retest("new").results()[0].counts.before] {
-        assert_eq!(before, FailureRate { failures: 5, runs: 5 }, "the run and its four replays");
-    }
+    LimitNote::of_run(Limit::OutsideData, "").append_to(&replay.limits()).unwrap();
+    assert!(!passes("partition"), "the original did not meet that limit");
+    LimitNote::of_run(Limit::OutsideData, "").append_to(&original.limits()).unwrap();
+    assert!(passes("partition") && !passes("power-loss"), "a power loss may have spared more");
 }

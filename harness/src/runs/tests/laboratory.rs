@@ -60,24 +60,23 @@ impl Laboratory {
 
     /// Returns the run of `code` with this seed.
     pub(super) fn run(&mut self, code: &Code, seed: u64) -> Rc<Experiment> {
-        let simulation = Simulation::default().with_default_rate();
-        self.play_once(simulation, code, seed, None)
+        self.play_once(&|| Simulation::default().with_default_rate(), code, seed, None)
     }
 
     /// Returns a replay on `code`. Each `number` gives it another timing.
     pub(super) fn replay(&mut self, code: &Code, replay: &Replay, number: u64) -> Rc<Experiment> {
-        let Replay { original, work_limit, fails_fast, .. } = replay;
-        let mut simulation = Simulation::default().replaying(original, *work_limit);
-        if *fails_fast {
-            simulation = simulation.fail_fast();
-        }
-        let key = (original.root().to_owned(), *work_limit, *fails_fast);
-        self.play_once(simulation, code, FIRST_REPLAY_SEED + number, Some(key))
+        let Replay { played, work_limit, fails_fast, .. } = replay;
+        let simulation = || {
+            let simulation = Simulation::default().replaying(played, *work_limit);
+            if *fails_fast { simulation.fail_fast() } else { simulation }
+        };
+        let key = (played.root().to_owned(), *work_limit, *fails_fast);
+        self.play_once(&simulation, code, FIRST_REPLAY_SEED + number, Some(key))
     }
 
     fn play_once(
         &mut self,
-        simulation: Simulation,
+        simulation: &dyn Fn() -> Simulation,
         code: &Code,
         seed: u64,
         replay: Option<ReplayKey>,
@@ -89,16 +88,26 @@ impl Laboratory {
         Rc::clone(&self.played[&key])
     }
 
-    fn play(&self, simulation: Simulation, code: &Code, seed: u64) -> Experiment {
-        let store = Arc::new(Mutex::new(Store::new(code.clone())));
-        let served = Arc::clone(&store);
-        let simulation = simulation.replying(move |call| served.lock().reply(call));
-
+    /// Plays attempts until one stands. The harm is that of all attempts.
+    fn play(&self, simulation: &dyn Fn() -> Simulation, code: &Code, seed: u64) -> Experiment {
         let system = self.directory.path().join("fake.toml");
         let load = if code.is_slow { HIGH_LOAD } else { "" };
-        let run =
-            simulation.run(&format!("--system {} {FLAGS} {load} --seed {seed}", system.display()));
-        let harm = std::mem::take(&mut store.lock().harm);
-        Experiment { run, harm }
+        let flags = format!("--system {} {FLAGS} {load} --seed {seed}", system.display());
+
+        let mut harm = BTreeMap::new();
+        let mut attempt = simulation();
+        loop {
+            let store = Arc::new(Mutex::new(Store::new(code.clone())));
+            let served = Arc::clone(&store);
+            let run = attempt.replying(move |call| served.lock().reply(call)).run(&flags);
+            for (bug, times) in &store.lock().harm {
+                *harm.entry(*bug).or_default() += times;
+            }
+
+            match run.gentler_plan() {
+                Some(plan) => attempt = simulation().playing(plan),
+                None => return Experiment { run, harm },
+            }
+        }
     }
 }

@@ -109,7 +109,7 @@ fn chosen_retests() -> Vec<Chosen> {
             None,
             Comment,
             NotFixed,
-            "a replay has the first rate too",
+            "a replay has the rate that failed",
         ),
         (
             RetestOfRun,
@@ -127,6 +127,7 @@ fn chosen_retests() -> Vec<Chosen> {
             NotFixed,
             "the error has become a crash",
         ),
+        (RetestOfSeries, ReadsWhileCutOff, None, Delay, NotFixed, "one replay has the full length"),
         (RetestOfSeries, NeverFailsOver, None, FixOfAll, RightlyFixed, "a fix is seen"),
         (
             RetestOfRun,
@@ -195,9 +196,14 @@ impl Combination {
         let others = Vec::from_iter(all.filter(|other| first.differs_from(*other)));
         let second = random.chance(70).then(|| pick(&others, random));
         let command = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
-        let combination = Self::new(command, first, second, pick(&Edit::ALL, random));
-        let is_slow = combination.is_slow || random.chance(25);
-        Self { is_slow, has_copy: random.chance(50), ..combination }
+        let mut combination = Self::new(command, first, second, pick(&Edit::DRAWN, random));
+        combination.is_slow = combination.is_slow || random.chance(25);
+        combination.has_copy = random.chance(50);
+        // A night says nothing about a fix, so only a retest gets delays.
+        if command != Night && combination.edit == Edit::Comment && second.is_some() {
+            combination.edit = Edit::Delay;
+        }
+        combination
     }
 
     fn play(&self, laboratory: &mut Laboratory) -> Outcome {

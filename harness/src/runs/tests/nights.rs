@@ -3,9 +3,8 @@
 use super::laboratory::{Experiment, Laboratory};
 use super::store::{Bug, Code};
 use super::{Combination, Outcome};
-use crate::args::Shard;
 use crate::batch::RunCommand;
-use crate::nights::journal::{FORMAT, NightHeader, NightJournal};
+use crate::nights::journal::{NightHeader, NightJournal};
 use crate::nights::plan::RunId;
 use crate::nights::record::RunRecord;
 use crate::nights::{overview, plan_file, proposed_entries};
@@ -73,17 +72,7 @@ fn has_shown(experiment: &Experiment, bug: Bug) -> bool {
 fn journal(runs: &[Rc<Experiment>], known: &str, laboratory: &Laboratory) -> NightJournal {
     let text = format!("[[runs]]\nseeds = {}\n{known}", runs.len());
     let path = laboratory.write("plan.toml", &text);
-    let header = NightHeader {
-        night: FORMAT,
-        started: "2026-01-01T02:00:00.000Z".to_owned(),
-        seed: Seed(1),
-        shard: Shard::SINGLE,
-        programs: Vec::new(),
-        files: String::new(),
-        commit: None,
-        plan: plan_file::read(&path).unwrap(),
-        causes: Vec::new(),
-    };
+    let header = NightHeader::new(&plan_file::read(&path).unwrap(), Seed(1));
 
     let mut journal = NightJournal::new(path.with_file_name("night"), header);
     journal.has_ended = true;

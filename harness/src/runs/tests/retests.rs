@@ -3,41 +3,33 @@
 use super::laboratory::{Experiment, Laboratory};
 use super::store::Code;
 use super::{Combination, Command, Outcome};
-use crate::batch::{CopyTrials, SeriesTrials};
-use crate::runs::retest::{PastRun, Retest, RetestSettings, RunRetest, SeriesRetest, Status};
+use crate::batch::failed_code;
+use crate::nights::past::{PastRun, PastRuns};
+use crate::runs::retest::{Retest, Scope, Status};
 use faults::disk::Confined;
 use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::rc::Rc;
-use std::time::Duration;
 
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
 /// The replays of the old code have other timings than those of the edited code, which may be the same.
 const FIRST_OLD_REPLAY: u64 = 1_000;
 
 pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
-    let series = series(&combination.code(), laboratory);
-    let settings = RetestSettings::of_version("edited");
-    let trials = CopyTrials::default();
-    if combination.has_copy
-        && let Some(mut measurement) =
-            retest(combination, &series, &settings.for_old_code("old", &trials))
-    {
-        play(measurement.as_mut(), &combination.code(), FIRST_OLD_REPLAY, laboratory);
-        trials.commit();
+    let Some((scope, seeds)) = scope(combination, laboratory) else { return Outcome::NotFound };
+    if combination.has_copy {
+        let mut measurement = Retest::new(&scope.of_old_code(|_| Some("old".to_owned())));
+        play(&mut measurement, &combination.code(), FIRST_OLD_REPLAY, laboratory);
+        measurement.save();
     }
-    let Some(mut retest) = retest(combination, &series, &settings) else {
-        return Outcome::NotFound;
-    };
-    play(retest.as_mut(), &combination.edited_code(), 0, laboratory);
+    let mut retest = Retest::new(&scope);
+    play(&mut retest, &combination.edited_code(), 0, laboratory);
 
-    let mut results = retest.results();
-    results.retain(|result| result.status() == Status::Fixed);
-    if results.iter().any(|fixed| is_still_there(&fixed.sought.failure, combination)) {
+    let fixed = Vec::from_iter(retest.answers.iter().filter(|it| it.status() == Status::Fixed));
+    if fixed.iter().any(|answer| is_still_there(&answer.failure, combination, &seeds, laboratory)) {
         Outcome::FalselyFixed
-    } else if results.is_empty() {
+    } else if fixed.is_empty() {
         Outcome::NotFixed
     } else {
         Outcome::RightlyFixed
@@ -45,15 +37,12 @@ pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Out
 }
 
 /// Plays the replays of a retest on `code`. Their numbers count from `first`.
-fn play(retest: &mut dyn Retest, code: &Code, first: u64, laboratory: &mut Laboratory) {
-    let mut elapsed = Duration::ZERO;
+fn play(retest: &mut Retest, code: &Code, first: u64, laboratory: &mut Laboratory) {
     for number in first.. {
-        let Some(replay) = retest.next(elapsed) else { break };
+        let Some(replay) = retest.next() else { break };
         let run = &laboratory.replay(code, &replay, number).run;
-        // Only a run in the folder of retests counts as a replay.
-        let folder = linked(&run.folder, &replay.original.retests(), number);
+        let folder = linked(&run.folder, &replay.failed.retests(), number);
         retest.add(&replay, &folder, run.verdict());
-        elapsed += run.took;
     }
 }
 
@@ -66,43 +55,51 @@ fn linked(run: &RunFolder, retests: &Path, number: u64) -> RunFolder {
     RunFolder::at(&link)
 }
 
-/// Plays a series, which notes the rate of each failure in the folders of its runs.
-fn series(code: &Code, laboratory: &mut Laboratory) -> [Rc<Experiment>; SEEDS.len()] {
-    let series = SEEDS.map(|seed| laboratory.run(code, seed));
-    series.iter().for_each(|experiment| experiment.forget_trials());
-
-    let mut trials = SeriesTrials::new(None, false).with_version("old");
-    for Experiment { run, .. } in series.iter().map(Rc::as_ref) {
-        trials.add(&run.plan, Vec::new(), &run.folder, run.verdict());
+/// Plays a series. Returns what is retested with the seeds of those runs, or `None` if no run has a failure of the first bug.
+fn scope(combination: &Combination, laboratory: &mut Laboratory) -> Option<(Scope, Vec<u64>)> {
+    let mut runs = Vec::new();
+    for seed in SEEDS {
+        let experiment = laboratory.run(&combination.code(), seed);
+        experiment.forget_trials();
+        let Experiment { run, .. } = &*experiment;
+        failed_code::keep_version(&run.folder, "old");
+        let setup = run.plan.rate_per_second.to_string();
+        runs.push(PastRun { setup, ..PastRun::new(run.folder.clone(), &run.verdict().failures) });
     }
-    series
+
+    let has_first = |run: &PastRun| run.failures.iter().any(|it| combination.first.is_known_by(it));
+    let first = runs.iter().position(has_first)?;
+    let folder = runs[first].folder.clone();
+    let mut scope = Scope::of_series(PastRuns { runs, gaps: Vec::new() });
+    scope.failed.iter_mut().for_each(|run| run.code = Some("edited".to_owned()));
+    if combination.command == Command::RetestOfSeries {
+        return Some((scope, SEEDS.to_vec()));
+    }
+    scope.failed.retain(|run| run.past.folder.root() == folder.root());
+    Some((scope, vec![SEEDS[first]]))
 }
 
-/// Returns `None` if no run of the series has a failure of the first bug.
-fn retest(
+/// Returns whether the edit has left every bug that may have caused a `failure` of the runs with these `seeds`.
+///
+/// No retest can tell a delay from a fix if the runs end before the bug acts. So a delayed bug counts only if one of
+/// the runs that had the failure still has it.
+fn is_still_there(
+    failure: &Finding,
     combination: &Combination,
-    series: &[Rc<Experiment>],
-    settings: &RetestSettings,
-) -> Option<Box<dyn Retest>> {
-    let runs = series.iter().map(|experiment| &experiment.run);
-    let (run, all, wanted) = runs.clone().find_map(|run| {
-        let all = run.verdict().failures.clone();
-        let wanted = all.iter().find(|failure| combination.first.is_known_by(failure))?.clone();
-        Some((run, all, wanted))
-    })?;
-
-    if combination.command == Command::RetestOfRun {
-        return Some(Box::new(RunRetest::new(&run.folder, &all, &wanted, settings)));
+    seeds: &[u64],
+    laboratory: &mut Laboratory,
+) -> bool {
+    let (code, edited) = (combination.code(), combination.edited_code());
+    if edited.delayed.is_some() {
+        let mut has_failure = |code: &Code, seed| {
+            failure.among(&laboratory.run(code, seed).run.verdict().failures).is_some()
+        };
+        return seeds.iter().any(|seed| has_failure(&code, *seed) && has_failure(&edited, *seed));
     }
-    let past = runs.map(|run| PastRun::of(&run.folder, run.verdict()));
-    Some(Box::new(SeriesRetest::new(past.collect(), None, settings)))
-}
 
-/// Returns whether the edit has left every bug that may have caused a `failure` of the series.
-fn is_still_there(failure: &Finding, combination: &Combination) -> bool {
-    let mut suspects = combination.code().bugs;
+    let mut suspects = code.bugs;
     if suspects.iter().any(|bug| bug.is_known_by(failure)) {
         suspects.retain(|bug| bug.is_known_by(failure));
     }
-    suspects.is_subset(&combination.edited_code().bugs)
+    suspects.is_subset(&edited.bugs)
 }

@@ -14,6 +14,8 @@ const WRITE_TIME: Duration = Duration::from_millis(100);
 const LONG_QUEUE: Duration = Duration::from_millis(500);
 /// The store claims to recover within 4 s, so a briefer silence does no harm.
 const LONG_ABSENCE: Duration = Duration::from_millis(4_500);
+/// How long after its first request a delayed bug does no harm.
+const DELAY: Duration = Duration::from_secs(5);
 /// How many writes a bug drops in one run.
 const DROPPED_WRITES: u32 = 8;
 
@@ -87,10 +89,13 @@ pub(super) enum Edit {
     Assertion,
     FixOfSecond,
     FixOfAll,
+    /// The first bug spares the beginning of a run.
+    Delay,
 }
 
 impl Edit {
-    pub(super) const ALL: [Self; 5] =
+    /// The edits that are drawn first. Some comments then become delays.
+    pub(super) const DRAWN: [Self; 5] =
         [Self::Comment, Self::NewMessages, Self::Assertion, Self::FixOfSecond, Self::FixOfAll];
 }
 
@@ -102,11 +107,13 @@ pub(super) struct Code {
     has_new_messages: bool,
     /// The bug that an assertion turns into a crash.
     asserted: Option<Bug>,
+    pub(super) delayed: Option<Bug>,
 }
 
 impl Code {
     pub(super) fn new(bugs: impl IntoIterator<Item = Bug>, is_slow: bool) -> Self {
-        Self { bugs: bugs.into_iter().collect(), is_slow, has_new_messages: false, asserted: None }
+        let bugs = bugs.into_iter().collect();
+        Self { bugs, is_slow, has_new_messages: false, asserted: None, delayed: None }
     }
 
     pub(super) fn edited(mut self, edit: Edit, first: Bug) -> Self {
@@ -116,6 +123,7 @@ impl Code {
             Edit::Assertion => self.asserted = Some(first),
             Edit::FixOfSecond => self.bugs.retain(|bug| *bug == first),
             Edit::FixOfAll => self.bugs.clear(),
+            Edit::Delay => self.delayed = Some(first),
         }
         self
     }
@@ -131,6 +139,7 @@ pub(super) struct Store {
     code: Code,
     /// How often each bug has done harm.
     pub(super) harm: BTreeMap<Bug, u32>,
+    first_request: Option<Instant>,
     busy_until: Option<Instant>,
     /// Since when some node is away.
     absent_since: Option<Instant>,
@@ -140,7 +149,14 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(code: Code) -> Self {
-        Self { code, harm: BTreeMap::new(), busy_until: None, absent_since: None, forgetful: None }
+        Self {
+            code,
+            harm: BTreeMap::new(),
+            first_request: None,
+            busy_until: None,
+            absent_since: None,
+            forgetful: None,
+        }
     }
 
     pub(super) fn reply(&mut self, call: &Call) -> Reply {
@@ -154,8 +170,10 @@ impl Store {
             written.insert(call.operation.key().to_owned());
         }
 
-        let mut acting =
-            self.code.bugs.iter().filter_map(|bug| Some((*bug, self.misdeed(*bug, call)?)));
+        let is_early = self.first_request.get_or_insert_with(Instant::now).elapsed() < DELAY;
+        let bugs =
+            self.code.bugs.iter().filter(|bug| !is_early || self.code.delayed != Some(**bug));
+        let mut acting = bugs.filter_map(|bug| Some((*bug, self.misdeed(*bug, call)?)));
         if let Some((bug, reply)) = acting.next() {
             let is_long = self.absent_since.is_some_and(|since| since.elapsed() > LONG_ABSENCE);
             let is_harmful = bug != Bug::NeverFailsOver || is_long;

@@ -33,7 +33,6 @@ use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
 use records::values::secrets::Secrets;
 use std::backtrace::Backtrace;
-use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 use style::Style;
@@ -58,8 +57,6 @@ pub struct Terminal {
     live: bool,
     quiet: bool,
     verbose: bool,
-    /// Whether the runs of a series share this terminal.
-    is_for_series: bool,
     state: Mutex<ScreenState>,
 }
 
@@ -71,22 +68,9 @@ struct ScreenState {
     last_progress: Option<Duration>,
     /// How many faults have been injected.
     faults: u64,
-    /// The lines that a series has printed, so that it repeats none.
-    printed: BTreeSet<String>,
-    /// The warnings that a series has neither printed nor dropped yet.
-    held_warnings: Vec<String>,
     /// The warnings that no other line has followed yet.
     last_warnings: Vec<String>,
     view: ClusterScreen,
-}
-
-impl ScreenState {
-    /// Forgets the held warnings, and returns those to print.
-    fn release_warnings(&mut self, are_wanted: bool) -> Vec<String> {
-        let mut lines = std::mem::take(&mut self.held_warnings);
-        lines.retain(|line| are_wanted && self.printed.insert(line.clone()));
-        lines
-    }
 }
 
 /// The times that decide whether a progress event gets a line when the terminal cannot redraw.
@@ -120,14 +104,7 @@ impl Terminal {
         let style = Style::stderr();
         let live = std::io::stderr().is_terminal() && !style.dumb;
         let verbose = log::is_verbose();
-        Self { style, live, quiet, verbose, is_for_series: false, state: Mutex::default() }
-    }
-
-    /// Creates a terminal for all runs of a series. Without `--verbose`, it keeps no progress lines, repeats no line, and
-    /// holds back warnings.
-    #[must_use]
-    pub fn for_series(quiet: bool) -> Self {
-        Self { is_for_series: true, ..Self::new(quiet) }
+        Self { style, live, quiet, verbose, state: Mutex::default() }
     }
 
     /// Returns whether `--verbose` was given.
@@ -165,19 +142,6 @@ impl Terminal {
 
         let line = if self.verbose {
             status::line(event, at)?
-        } else if self.is_for_series {
-            let line = status::of_series(event, at)?;
-            // The series decides later, by `release_warnings`, whether its warnings are printed.
-            if let Event::Warning(_) = event {
-                state.held_warnings.push(line);
-                return None;
-            }
-            // A series prints each distinct line once.
-            let is_new = state.printed.insert(line.clone());
-            if !is_new {
-                return None;
-            }
-            line
         } else {
             status::brief(event, at, state.faults)?
         };
@@ -191,16 +155,9 @@ impl Terminal {
     }
 
     /// Says which classes of faults a plan omits.
-    pub fn show_omissions(&self, plan: &PlanRecord) {
-        for event in status::omissions(plan, self.verbose, self.is_for_series) {
+    pub fn show_omissions(&self, plan: &PlanRecord, is_series: bool) {
+        for event in status::omissions(plan, self.verbose, is_series) {
             self.emit(Duration::ZERO, event);
-        }
-    }
-
-    /// Prints the warnings that were held back if they `are_wanted`, and otherwise drops them.
-    pub fn release_warnings(&self, are_wanted: bool) {
-        for line in self.state.lock().release_warnings(are_wanted) {
-            to_stderr(&(self.style.status(&line) + "\n"));
         }
     }
 

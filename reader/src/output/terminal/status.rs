@@ -131,20 +131,6 @@ pub(super) fn brief(event: &Event, at: Duration, faults: u64) -> Option<String> 
     Some(format!("{:>12} {text}", "Working"))
 }
 
-/// Like [`line`], but only for the events that concern a whole series.
-pub(super) fn of_series(event: &Event, at: Duration) -> Option<String> {
-    match event {
-        Event::Planned { .. }
-        | Event::SeededBug(_)
-        | Event::SharedNetwork(_)
-        | Event::NodeNames(_)
-        | Event::Omitted { .. }
-        | Event::Warning(_)
-        | Event::Stopping => line(event, at),
-        _ => None,
-    }
-}
-
 fn timed_line(word: &str, facts: &str, time: Duration) -> String {
     format!("{word:>12} {facts:<FACTS_WIDTH$} {:>8}", short(time))
 }

@@ -398,25 +398,6 @@ fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
 }
 
 #[test]
-fn a_series_keeps_no_progress_and_repeats_no_line() {
-    let terminal = Terminal { live: false, verbose: false, ..Terminal::for_series(false) };
-    let mut state = ScreenState::default();
-    let mut words = Vec::new();
-    for event in [events(), events()].concat() {
-        let line = terminal.show(&mut state, Duration::ZERO, &event).unwrap_or_default();
-        words.extend(line.split_whitespace().next().map(str::to_owned));
-    }
-
-    assert_eq!(words, ["Planning", "Seeding", "Naming", "Omitting", "Stopping"]);
-    assert_eq!(state.release_warnings(true), ["     Warning n3 did not answer for 4 s"]);
-    terminal.show(&mut state, Duration::ZERO, &Event::Warning("beside a failure".to_owned()));
-    assert!(
-        state.release_warnings(false).is_empty() && state.release_warnings(true).is_empty(),
-        "warnings that are not released are dropped for good"
-    );
-}
-
-#[test]
 fn only_a_violation_hides_the_warnings_about_the_strength_of_the_test() {
     for (verdict, is_verbose, is_shown) in [
         // Only an invalid verdict hides them, and only without `--verbose`.

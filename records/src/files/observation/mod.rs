@@ -328,7 +328,7 @@ pub enum Observed {
         /// Whether the clients had stopped, and every key of the final reads got an answer.
         is_final: bool,
     },
-    /// The run has lowered its rate before the first fault. The earlier load alone kept writes from succeeding.
+    /// The load alone kept writes from succeeding, and the clients have almost stopped. The attempt ends here.
     RateLowered,
     /// An attempt at a command failed with a code by which a server blames itself. A later attempt may have succeeded.
     CommandFailed {

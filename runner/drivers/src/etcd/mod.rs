@@ -65,8 +65,9 @@ const CLIENT_PORT: u16 = 2379;
 const PROGRAM: &str = "etcd";
 /// Environment variables with this prefix are etcd settings.
 const SETTING_PREFIX: &str = "ETCD_";
-/// The one `ETCD_` variable that is allowed. It only lets etcd run on an unsupported architecture.
-const ALLOWED_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
+/// The beginnings of the `ETCD_` variables that are no settings. The first only lets etcd run on an unsupported
+/// architecture. Kubernetes gives the others to every pod beside a Service named `etcd`.
+const ALLOWED_VARIABLES: [&str; 3] = ["ETCD_UNSUPPORTED_ARCH", "ETCD_SERVICE_", "ETCD_PORT"];
 /// etcd requires at least this many heartbeat intervals in an election timeout.
 const MIN_HEARTBEATS: u32 = 5;
 /// The longest election timeout that etcd accepts.
@@ -311,7 +312,8 @@ fn home(node: NodeId) -> FixedAddresses {
 /// record them.
 fn refuse_settings(names: impl Iterator<Item = OsString>) -> Result<(), Failure> {
     let mut names = names.map(|name| name.to_string_lossy().into_owned());
-    match names.find(|name| name.starts_with(SETTING_PREFIX) && name != ALLOWED_VARIABLE) {
+    let is_allowed = |name: &str| ALLOWED_VARIABLES.iter().any(|start| name.starts_with(start));
+    match names.find(|name| name.starts_with(SETTING_PREFIX) && !is_allowed(name)) {
         None => Ok(()),
         Some(name) => Err(Failure::usage(format!(
             "the environment variable `{name}` would change how etcd behaves without being recorded in the plan"
@@ -464,6 +466,7 @@ mod tests {
     fn settings_in_the_environment_are_refused() {
         let refuse = |names: &[&str]| refuse_settings(names.iter().map(OsString::from));
         assert!(refuse(&["PATH", "ETCDCTL_API", "ETCD_UNSUPPORTED_ARCH"]).is_ok());
+        assert!(refuse(&["ETCD_SERVICE_HOST", "ETCD_PORT_2379_TCP"]).is_ok(), "a pod has these");
         let said = refuse(&["PATH", "ETCD_UNSAFE_NO_FSYNC"]).unwrap_err().message;
         assert!(said.contains("`ETCD_UNSAFE_NO_FSYNC`"), "{said}");
     }

@@ -39,18 +39,6 @@ impl Plan {
         let other = values.iter().find(|value| *value != drawn).map_or(drawn, String::as_str);
         Some(format!("{name}={other}"))
     }
-
-    /// Returns a word that keeps later runs from drawing `word`. `None` if its setting has no other value.
-    pub fn setting_instead_of(&self, word: &str) -> Option<String> {
-        let of_threshold = || {
-            let (name, drawn) = word.split_once('=')?;
-            let choices = (self.system().profile().thresholds?)(self.version.as_deref());
-            let choice = choices.into_iter().find(|choice| choice.name == name)?;
-            let other = choice.values.into_iter().find(|value| value != drawn)?;
-            Some(format!("{name}={other}"))
-        };
-        self.other_setting(word).or_else(of_threshold).filter(|other| other != word)
-    }
 }
 
 /// Returns whether the user has set this setting: after `--`, in `--upgrade-to`, or with `--snapshot-every`.
@@ -103,7 +91,6 @@ mod tests {
 
                 let other = if size(&plan) == "1" { "size=2" } else { "size=1" };
                 assert_eq!(replay.other_setting(&plan.arguments[0]).unwrap(), other);
-                assert_eq!(plan.setting_instead_of(&plan.arguments[0]).unwrap(), other);
                 size(&plan)
             });
 

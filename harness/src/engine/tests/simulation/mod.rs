@@ -21,7 +21,7 @@ pub(crate) use cluster::{Call, Reply};
 pub(super) use trace::{Bug, Condition, Trace};
 
 use crate::engine::phases::start::{Launch, RunSetup};
-use crate::engine::{self, Host, Options, RunResult, Signals};
+use crate::engine::{self, Host, Options, RunResult, Signals, attempts};
 use clap::{Args, FromArgMatches};
 use cluster::Behaviour;
 use parking_lot::Mutex;
@@ -30,6 +30,7 @@ use reader::verdicts::judging::{self, CheckOptions};
 use reader::verdicts::{Check, VerdictDocument};
 use records::RunFolder;
 use records::event::{Event, Sink};
+use records::plan::PlanRecord;
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use runner::deployment::Deployment;
@@ -59,8 +60,8 @@ type Action = Box<dyn FnOnce(&Cluster) + Send>;
 pub(crate) struct Simulation {
     keys: Option<String>,
     schedule: Option<String>,
-    /// The run to replay.
-    original: Option<RunFolder>,
+    /// The plan to play in place of that of the flags.
+    recorded: Option<PlanRecord>,
     behaviour: Behaviour,
     options: Options,
     edit: Option<fn(&mut Plan)>,
@@ -81,8 +82,17 @@ impl Simulation {
     /// Plays the plan of `original`, as `--replay` does. Of the flags, only the system and the seed count.
     pub(crate) fn replaying(mut self, original: &RunFolder, work_limit: Option<Duration>) -> Self {
         self.options.work_limit = work_limit;
-        self.options.replayed_rates = engine::rates::read(original);
-        Self { original: Some(original.clone()), ..self }
+        let mut plan = judging::read_plan(original).unwrap();
+        if let Some(rate) = attempts::overloading_rate(original) {
+            plan.rate_per_second = rate;
+            self.options.may_lower_rate = true;
+        }
+        self.playing(plan)
+    }
+
+    /// Plays this plan. Of the flags, only the system and the seed count.
+    pub(crate) fn playing(self, plan: PlanRecord) -> Self {
+        Self { recorded: Some(plan), ..self }
     }
 
     /// Decides how a running node treats each operation.
@@ -159,8 +169,8 @@ impl Simulation {
         let system = SharedSystem::Owned(Arc::new(FakeSystem::new(&request, cluster.clone())));
         let subject = Subject { system: Some(system), ..Subject::default() };
 
-        let mut plan = match &self.original {
-            Some(original) => recorded_plan(original, subject),
+        let mut plan = match self.recorded {
+            Some(record) => recorded_plan(record, subject),
             None => Plan::resolve_for(&request, seed, subject).unwrap(),
         };
         self.edit.into_iter().for_each(|edit| edit(&mut plan));
@@ -213,8 +223,8 @@ impl Simulation {
     }
 }
 
-fn recorded_plan(original: &RunFolder, subject: Subject) -> Plan {
-    let mut plan = Plan::from(judging::read_plan(original).unwrap());
+fn recorded_plan(record: PlanRecord, subject: Subject) -> Plan {
+    let mut plan = Plan::from(record);
     plan.subject = subject;
     plan.check().unwrap();
     plan
@@ -263,6 +273,13 @@ impl SimulatedRun {
 
     pub(crate) fn verdict(&self) -> &VerdictDocument {
         &self.result.as_ref().unwrap().verdict
+    }
+
+    /// Returns the plan of the attempt that takes the place of this one, if any.
+    pub(crate) fn gentler_plan(&self) -> Option<PlanRecord> {
+        let result = self.result.as_ref().ok()?;
+        let gentler = attempts::gentler_plan(&self.plan, &Request::default(), &self.folder, result);
+        gentler.unwrap().map(|plan| plan.record)
     }
 
     pub(super) fn check(&self, name: &str) -> &Check {

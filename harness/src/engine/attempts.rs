@@ -1,0 +1,117 @@
+//! Starts a seed again with a gentler plan, if the system is too slow for the default rate or for shortened timers.
+//!
+//! A run never changes its plan. The attempt ends and is judged, because the load may have caused a failure. If it has
+//! found nothing, the next attempt takes its place, and keeps its folder.
+
+use super::RunResult;
+use crate::migrate;
+use faults::disk::Confined;
+use reader::verdicts::judging;
+use records::values::exit::{Exit, Failure};
+use records::{Observed, RunFolder};
+use runner::plans::{Plan, Request};
+
+/// The rates that are tried in turn.
+const LOWER_RATES: [u32; 3] = [100, 20, 5];
+
+/// One execution of a plan.
+pub(crate) struct Attempt {
+    pub(crate) plan: Plan,
+    pub(crate) folder: RunFolder,
+    pub(crate) ended: Result<RunResult, Failure>,
+}
+
+/// Executes the `first` plan of `request`, and then gentler ones as needed. Returns the last attempt.
+pub(crate) fn execute(
+    first: Plan,
+    request: &Request,
+    mut execute_one: impl FnMut(Plan) -> Result<Attempt, Failure>,
+) -> Result<Attempt, Failure> {
+    let mut earlier = Vec::new();
+    let mut attempt = execute_one(first)?;
+    while let Ok(result) = &attempt.ended
+        && let Some(plan) = gentler_plan(&attempt.plan, request, &attempt.folder, result)?
+    {
+        earlier.push(attempt.folder);
+        attempt = execute_one(plan)?;
+    }
+
+    // One run leaves one folder. An attempt that cannot be moved stays beside it.
+    let attempts = Confined::entry(&attempt.folder.attempts());
+    for folder in earlier {
+        let place = attempts.join(folder.name());
+        let _ =
+            attempts.create_folder().and_then(|_| Confined::entry(folder.root()).rename(&place));
+    }
+    Ok(attempt)
+}
+
+/// Returns the plan that takes the place of an attempt, or `None` if its `result` stands.
+pub(crate) fn gentler_plan(
+    plan: &Plan,
+    request: &Request,
+    folder: &RunFolder,
+    result: &RunResult,
+) -> Result<Option<Plan>, Failure> {
+    if !is_replaceable(result) {
+        return Ok(None);
+    }
+    if plan.subject.needs_slower_timers.as_ref().is_some_and(|need| need.get().is_some()) {
+        let mut slower = plan.with_slower_timers(request)?;
+        slower.subject.needs_slower_timers = None;
+        return Ok(Some(slower));
+    }
+
+    let Some(rate) = lower_rate(plan).filter(|_| was_overloaded(folder)) else { return Ok(None) };
+    let mut gentler = plan.clone();
+    gentler.rate_per_second = rate;
+    gentler.pacing.keeps_rate = true;
+    gentler.pacing.has_lower_rate = true;
+    Ok(Some(gentler))
+}
+
+/// Returns the next rate below that of the plan, if there is one.
+pub(super) fn lower_rate(plan: &Plan) -> Option<u32> {
+    LOWER_RATES.into_iter().find(|lower| *lower < plan.rate_per_second)
+}
+
+fn was_overloaded(run: &RunFolder) -> bool {
+    let (_, observations) = judging::read_cluster_events(run);
+    observations.iter().any(|seen| seen.what == Observed::RateLowered)
+}
+
+/// Returns the rate that overloaded the system in a finished run, if any did. A replay of such a run begins at that
+/// rate, and may go on to lower ones. Any other replay keeps the rate of its plan.
+pub(crate) fn overloading_rate(run: &RunFolder) -> Option<u32> {
+    let planned = judging::read_plan(run).ok()?.rate_per_second;
+    migrate::first_rate(run).or(was_overloaded(run).then_some(planned))
+}
+
+/// Returns whether an attempt has found nothing, and nobody has interrupted it.
+fn is_replaceable(result: &RunResult) -> bool {
+    // A slow system explains why too little succeeded, but no other suspicion.
+    let others = result.verdict.checks.iter().filter(|check| !check.judges_liveness());
+    let is_unsuspicious =
+        others.flat_map(|check| &check.doubts).all(|doubt| doubt.subject().is_some());
+    let has_ended = matches!(result.exit, Exit::Valid | Exit::Unknown);
+    has_ended && result.verdict.failures.is_empty() && is_unsuspicious
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+
+    #[test]
+    fn only_an_attempt_that_has_found_nothing_gives_way() {
+        for (name, verdict, exit, expected, why) in [
+            (CheckName::Coverage, Verdict::Unknown, Exit::Unknown, true, "it only ended early"),
+            (CheckName::Crashes, Verdict::Invalid, Exit::Invalid, false, "it has found a bug"),
+            (CheckName::Coverage, Verdict::Unknown, Exit::Interrupted, false, "the user left"),
+        ] {
+            let checks = vec![Check::of(name, verdict, String::new())];
+            let result = RunResult { exit, verdict: VerdictDocument::of("run", checks) };
+            assert_eq!(is_replaceable(&result), expected, "{why}");
+        }
+    }
+}
