@@ -20,9 +20,9 @@ copy_files() {
   done
 }
 
-copy_files moments.json series.html series.json
+copy_files moments.json series.html series.json series-2*.{jsonl,html}
 # The names of runs and nights begin with the year.
-copy_files 2*/{journal.jsonl,night.json,index.html,summary.md,junit.xml}
+copy_files 2*/{journal.jsonl,night.json,moments.json,index.html,summary.md,junit.xml}
 for run in 2* 2*/runs/2*; do
   copy_files "$run"/report.html \
     "$run"/{verdict,plan,deployment,inventory,disks,moments,network,growth,exact,rate,rates,causes,tested}.json \

@@ -50,11 +50,14 @@ jobs:
       - run: if [ -f nights/moments.json ]; then install -D -m 644 nights/moments.json shard/moments.json; fi
       # The run number gives every night its own seeds. The job `merge` fails on a bad verdict (1 or 2).
       - run: harness nightly nightly.toml --shard ${{ matrix.shard }}/4 --seed "${GITHUB_RUN_NUMBER}000" --results shard || [ $? -le 2 ]
+        # Shorter than the job's limit, so that a shard that hangs still uploads its runs.
+        timeout-minutes: 65
       - run: copy-masked.sh shard masked
         if: always()
+      # Each attempt has an artifact of its own, so that "Re-run failed jobs" loses no failure of an earlier attempt.
       - uses: actions/upload-artifact@v6
         if: always()
-        with: { name: "shard-${{ matrix.shard }}", path: masked, overwrite: true, retention-days: 1 }
+        with: { name: "shard-${{ matrix.shard }}-attempt-${{ github.run_attempt }}", path: masked, retention-days: 1 }
   merge:
     needs: shard
     if: ${{ !cancelled() }}
