@@ -3,7 +3,7 @@
 use reader::verdicts::failures::Finding;
 use records::values::exit::Failure;
 
-/// Finds a failure by the beginning of its id, or by a former id. Returns the gravest failure if nothing was typed.
+/// Finds a failure by the beginning of its id. Returns the gravest failure if nothing was typed.
 pub(crate) fn choose_failure<'a>(
     failures: &'a [Finding],
     typed: Option<&str>,

@@ -9,7 +9,6 @@ use records::{RunFolder, write_json};
 use runner::plans::Plan;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 const FORMAT: u32 = 1;
 
@@ -30,20 +29,16 @@ fn read(run: &RunFolder) -> Option<TestedRecord> {
     read_json(&path(run), "tested", FORMAT).present()
 }
 
-/// Notes the version that a run has tested and copies its files, if it has failed. It was `started` at that time.
+/// Notes the version that a run has tested and copies its files, if it has failed.
 ///
 /// Errors are only logged. Without the record or the copy, `retest` tells the user to measure the old code.
-pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument, started: SystemTime) {
+pub(crate) fn keep(plan: &Plan, run: &RunFolder, document: &VerdictDocument) {
     if document.failures.is_empty() || is_trial(run) {
         return;
     }
     let Some(directory) = plan.directory() else { return };
     let mut files = TestedFiles::of_plan(plan);
     let record = TestedRecord { tested: FORMAT, version: files.version(), directory };
-    // The user may have fixed the bug while the run went on.
-    if files.have_changed_since(started) {
-        return tracing::debug!("the tested files have changed during the run, and are not copied");
-    }
     if let Err(error) = write_json(&path(run), &record) {
         return tracing::debug!("{error}");
     }

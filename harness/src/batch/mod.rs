@@ -26,4 +26,3 @@ pub(crate) use jobs::Jobs;
 pub(crate) use pool::{RunEnd, RunOrder};
 pub(crate) use rate::{FailureRate, undecided_note};
 pub(crate) use steering::{Steering, suspect_classes};
-pub(crate) use trials::RunRow;

@@ -113,7 +113,7 @@ impl<T: Send + 'static> RunPool<T> {
         })
     }
 
-    /// Asks the runs in progress to heal, stop and judge what they have. Returns whether that is news to them.
+    /// Asks the runs in progress to heal, stop and judge what they have. Returns false if they were already asked.
     pub(super) fn stop(&self) -> bool {
         !self.is_stopping.send_replace(true)
     }

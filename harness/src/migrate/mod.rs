@@ -7,8 +7,7 @@
 pub(crate) mod journal;
 pub(crate) mod trials;
 
-use crate::nights::past::{PastRun, PastRuns};
-use reader::verdicts::failures::Reach;
+use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::judging;
 use records::record::read_json;
 use records::values::exit::Failure;
@@ -20,6 +19,9 @@ use std::path::Path;
 
 /// The name of the list of runs that a series of 0.9.0 left beside its page.
 pub(crate) const SERIES_LIST: &str = "series.json";
+
+/// The runs of a series, each with its failures unless its verdict is gone.
+pub(crate) type StoredSeries = Vec<(RunFolder, Option<Vec<Finding>>)>;
 
 #[derive(Deserialize)]
 struct SeriesList {
@@ -47,7 +49,7 @@ pub(crate) fn first_rate(run: &RunFolder) -> Option<u32> {
 
 /// Returns the runs of a series that has no journal. One of 0.9.0 left a list in `results`, and one of 0.8.0 only its
 /// `page`. Returns `None` if there is neither.
-pub(crate) fn series(results: &Path, page: &Path) -> Result<Option<PastRuns>, Failure> {
+pub(crate) fn series(results: &Path, page: &Path) -> Result<Option<StoredSeries>, Failure> {
     let path = results.join(SERIES_LIST);
     let unreadable = |why| Failure::usage(format!("cannot read {}: {why}", path.display()));
     let list = match read_json::<SeriesList>(&path, "series", 1) {
@@ -56,31 +58,28 @@ pub(crate) fn series(results: &Path, page: &Path) -> Result<Option<PastRuns>, Fa
         Record::Absent => return Ok(series_of_page(results, page)),
     };
 
-    let mut series = PastRuns::default();
+    let mut series = Vec::new();
     for ListedRun { folder, reach } in list.runs {
         // A name from the file must not lead out of `results`.
         if folder.contains('/') || folder.starts_with('.') {
             return Err(unreadable(format!("`{folder}` is not the name of a run")));
         }
-        series.runs.push(PastRun::new(RunFolder::at(&results.join(folder)), reach.failures()));
+        series.push((RunFolder::at(&results.join(folder)), Some(reach.failures().to_vec())));
     }
     Ok(Some(series))
 }
 
-fn series_of_page(results: &Path, page: &Path) -> Option<PastRuns> {
+fn series_of_page(results: &Path, page: &Path) -> Option<StoredSeries> {
     let page = std::fs::read_to_string(page).ok()?;
     let links = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next());
     let names = BTreeSet::from_iter(links.filter_map(|link| link.strip_suffix("/report.html")));
 
-    let mut series = PastRuns::default();
-    for name in names {
+    let read = |name| {
         let folder = RunFolder::at(&results.join(name));
-        match judging::read_comparable_verdict(&folder) {
-            Some(document) => series.runs.push(PastRun::new(folder, &document.failures)),
-            None => series.gaps.push(format!("the verdict of the run {name} is gone")),
-        }
-    }
-    Some(series)
+        let failures = judging::read_comparable_verdict(&folder).map(|document| document.failures);
+        (folder, failures)
+    };
+    Some(names.into_iter().map(read).collect())
 }
 
 /// Returns what a run of a night has tested. Its folder replaces a journal that says nothing, or has stored ids.
@@ -92,25 +91,4 @@ pub(crate) fn reach(run: &RunFolder, of_journal: &Reach) -> Reach {
         return Reach::of(&document);
     }
     of_journal.clone()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use reader::verdicts::VerdictDocument;
-
-    #[test]
-    fn a_run_that_only_an_old_page_names_is_a_gap() {
-        let top = tempfile::tempdir().unwrap();
-        let page = top.path().join("series.html");
-        let links = r#"<a href="kept/report.html">1</a><a href="deleted/report.html">2</a>"#;
-        records::write_text(&page, links).unwrap();
-        let kept = RunFolder::at(&top.path().join("kept"));
-        std::fs::create_dir(kept.root()).unwrap();
-        records::write_json(&kept.verdict(), &VerdictDocument::of("kept", Vec::new())).unwrap();
-
-        let series = series(top.path(), &page).unwrap().unwrap();
-        assert_eq!(series.runs.len(), 1);
-        assert_eq!(series.gaps, ["the verdict of the run deleted is gone"]);
-    }
 }

@@ -2,9 +2,9 @@
 //!
 //! Version 1 has a line for each run and each failure that was sought in it. Only the run's folder has the findings.
 
-use crate::batch::{FailureRate, RunRow};
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
+use reader::verdicts::trials::RunRow;
 use records::record::read_json;
 use records::{RunFolder, causes};
 use serde::Deserialize;
@@ -33,12 +33,18 @@ struct StoredTrial {
 }
 
 #[derive(Deserialize)]
+struct StoredRate {
+    failures: usize,
+    runs: usize,
+}
+
+#[derive(Deserialize)]
 struct RateFile {
     /// The rate of the failure that was seen most often. The oldest files have no other.
     #[serde(flatten)]
-    commonest: FailureRate,
+    commonest: StoredRate,
     #[serde(default)]
-    by_id: BTreeMap<String, FailureRate>,
+    by_id: BTreeMap<String, StoredRate>,
 }
 
 /// Returns the rows for the rates of the `failed` run, and for those of its `lines` that have version 1.

@@ -27,7 +27,7 @@ const FORMAT: u32 = 2;
 pub(crate) const RUNS: &str = "runs";
 /// How many earlier nights a night is usually compared with.
 pub(super) const EARLIER_NIGHTS: usize = 30;
-const JOURNAL: &str = "journal.jsonl";
+pub(super) const JOURNAL: &str = "journal.jsonl";
 /// How the names of a series' journal and page begin. They are files, because scripts take every folder for a run.
 pub(super) const SERIES_PREFIX: &str = "series-";
 

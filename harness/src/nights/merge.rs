@@ -5,7 +5,7 @@
 use super::execution::pass_moments;
 use super::groups::judged_ids;
 use super::journal::{
-    JournalLine, JournalWriter, NightHeader, NightJournal, subfolders, unwritable,
+    JOURNAL, JournalLine, JournalWriter, NightHeader, NightJournal, subfolders, unwritable,
 };
 use super::plan::{RunId, short_hash};
 use super::record::RunRecord;
@@ -35,7 +35,7 @@ pub(crate) fn merge(
         return Ok(night);
     }
 
-    let attempts = read_attempts(paths, results)?;
+    let (attempts, unreadable) = read_attempts(paths, results)?;
     let Some(first) = attempts.first() else {
         return Err(Failure::usage("these folders contain no shard of a night").hint(
             "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
@@ -57,7 +57,7 @@ pub(crate) fn merge(
     }
 
     let mut writer = JournalWriter::create(results, header)?;
-    for gap in gaps(&attempts, &counted, count) {
+    for gap in gaps(&attempts, &counted, count).into_iter().chain(unreadable) {
         writer.append(JournalLine::Gap(gap))?;
     }
     for attempt in &attempts {
@@ -151,8 +151,13 @@ fn choose_runs<'a>(
         }
     }
 
-    let all_counted = counted.iter().copied().flat_map(runs_of);
-    chosen.extend(all_counted.filter(|(_, run)| !found.contains_key(&run.id)));
+    // The failure of another attempt replaces a pass, but not an error or a doubt.
+    for (night, run) in counted.iter().copied().flat_map(runs_of) {
+        let is_replaced = run.verdict == Verdict::Valid && found.contains_key(&run.id);
+        if !is_replaced && !chosen.iter().any(|(_, other)| std::ptr::eq(*other, run)) {
+            chosen.push((night, run));
+        }
+    }
     chosen.sort_by_key(|(_, run)| run.id);
     chosen
 }
@@ -190,9 +195,12 @@ fn append_run(
     writer.append(JournalLine::Run(Box::new(record)))
 }
 
-/// Reads the attempts in and below `paths`, the oldest first. Skips damaged ones, copies, and whole nights in `results`.
-/// Fails on any other whole night, and on shards that do not belong together.
-fn read_attempts(paths: &[PathBuf], results: &Path) -> Result<Vec<NightJournal>, Failure> {
+/// Reads the attempts in and below `paths`, the oldest first. Also says why others are unreadable. Skips copies, and
+/// whole nights in `results`. Fails on any other whole night, and on shards that do not belong together.
+fn read_attempts(
+    paths: &[PathBuf],
+    results: &Path,
+) -> Result<(Vec<NightJournal>, Vec<String>), Failure> {
     let mut folders = BTreeSet::new();
     for path in paths {
         let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
@@ -200,12 +208,17 @@ fn read_attempts(paths: &[PathBuf], results: &Path) -> Result<Vec<NightJournal>,
     }
 
     let mut attempts: Vec<NightJournal> = Vec::new();
+    let mut unreadable = Vec::new();
     for folder in folders {
-        // A damaged shard counts as missing, and must not hide the failures in the others.
-        let Ok(attempt) = NightJournal::read(&folder)
-            .inspect_err(|failure| announce(false, "Warning", &failure.message))
-        else {
-            continue;
+        // A damaged attempt must not hide the failures of the others, but may have had its own.
+        let attempt = match NightJournal::read(&folder) {
+            Ok(attempt) => attempt,
+            Err(failure) => {
+                announce(false, "Warning", &failure.message);
+                let is_empty = fs::metadata(folder.join(JOURNAL)).is_ok_and(|file| file.len() == 0);
+                unreadable.extend((!is_empty).then_some(failure.message));
+                continue;
+            }
         };
 
         if attempt.header.shard == Shard::SINGLE {
@@ -229,7 +242,7 @@ fn read_attempts(paths: &[PathBuf], results: &Path) -> Result<Vec<NightJournal>,
         }
     }
     attempts.sort_by(|a, b| a.header.started.cmp(&b.header.started));
-    Ok(attempts)
+    Ok((attempts, unreadable))
 }
 
 fn require_same_night(other: &NightJournal, shard: &NightJournal) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 //! was deleted still counts.
 
 use super::journal::{NightJournal, SERIES_PREFIX};
+use super::plan::RunId;
 use super::record::RunRecord;
 use super::{PAGE, series};
 use crate::migrate;
@@ -29,7 +30,13 @@ impl PastRun {
     }
 
     fn of_journal(journal: &NightJournal, run: &RunRecord) -> Self {
-        let folder = journal.run_folder(run);
+        let mut folder = journal.run_folder(run);
+        // A merge names no folder if it has found none. The run still counts, so it needs a name of its own.
+        if run.folder.is_empty() {
+            let RunId { repetition, combination } = run.id;
+            folder =
+                RunFolder::at(&folder.root().join(format!("missing-{repetition}-{combination}")));
+        }
         let failures = migrate::reach(&folder, &run.reach).failures().to_vec();
         Self { folder, system: run.system.clone(), setup: journal.setup(run), failures }
     }
@@ -45,9 +52,21 @@ pub(crate) struct PastRuns {
 
 impl PastRuns {
     fn of_journal(journal: &NightJournal) -> Self {
-        let started = journal.runs.iter().filter(|run| !run.folder.is_empty());
-        let runs = started.map(|run| PastRun::of_journal(journal, run)).collect();
+        let runs = journal.runs.iter().map(|run| PastRun::of_journal(journal, run)).collect();
         Self { runs, gaps: journal.gaps.iter().cloned().collect() }
+    }
+
+    fn of_stored(runs: migrate::StoredSeries) -> Self {
+        let mut series = Self::default();
+        for (folder, failures) in runs {
+            match failures {
+                Some(failures) => series.runs.push(PastRun::new(folder, &failures)),
+                None => {
+                    series.gaps.push(format!("the verdict of the run {} is gone", folder.name()))
+                }
+            }
+        }
+        series
     }
 
     /// Reads a series or a night from its folder, its page or its journal. Returns `None` if `path` is none of these.
@@ -79,7 +98,7 @@ impl PastRuns {
                 .iter()
                 .any(|name| file.ends_with(name)) =>
             {
-                migrate::series(folder, &file)
+                Ok(migrate::series(folder, &file)?.map(Self::of_stored))
             }
             None => Ok(None),
         }
@@ -106,4 +125,25 @@ fn series_journals(results: &Path) -> Vec<PathBuf> {
     journals.retain(|path| path.extension().is_some_and(|ending| ending == "jsonl"));
     journals.sort_by(|a, b| b.cmp(a));
     journals
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use reader::verdicts::VerdictDocument;
+
+    #[test]
+    fn a_run_that_only_an_old_page_names_is_a_gap() {
+        let top = tempfile::tempdir().unwrap();
+        let page = top.path().join("series.html");
+        let links = r#"<a href="kept/report.html">1</a><a href="deleted/report.html">2</a>"#;
+        records::write_text(&page, links).unwrap();
+        let kept = RunFolder::at(&top.path().join("kept"));
+        fs::create_dir(kept.root()).unwrap();
+        records::write_json(&kept.verdict(), &VerdictDocument::of("kept", Vec::new())).unwrap();
+
+        let series = PastRuns::at(&page).unwrap().unwrap();
+        assert_eq!(series.runs.len(), 1);
+        assert_eq!(series.gaps, ["the verdict of the run deleted is gone"]);
+    }
 }

@@ -6,8 +6,7 @@
 use super::single::{announce, context};
 use crate::args::RunArgs;
 use crate::batch::{
-    Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, RunRow, Steering, drive, failed_code,
-    trials,
+    Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, Steering, drive, failed_code, trials,
 };
 use crate::engine::Signals;
 use crate::exact;
@@ -18,7 +17,8 @@ use crate::nights::runs::{NightRuns, StartedRun};
 use crate::nights::series::{self, SeriesCounts};
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, summary};
-use reader::verdicts::VerdictDocument;
+use reader::verdicts::trials::RunRow;
+use reader::verdicts::{VerdictDocument, judging};
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, point_latest};
 use runner::plans::Plan;
@@ -38,7 +38,13 @@ pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Res
         terminal::announce(is_quiet, "Choosing", &text);
     }
 
-    let mut campaign = Series::new(args, first)?;
+    // Readers of `--json` expect a verdict, even if no run can start.
+    let mut campaign = Series::new(args, first).inspect_err(|failure| {
+        if args.output.json {
+            let line = summary::json_line(&judging::error_document("", failure));
+            terminal::print(&line.unwrap_or_default(), Exit::Error);
+        }
+    })?;
     drive(&mut campaign, &mut Jobs::at_most(args.jobs.into()), signals, is_quiet)?;
     let Series { mut worst, mut runs, decisive, .. } = campaign;
 
@@ -109,7 +115,7 @@ impl<'a> Series<'a> {
             worst: Exit::Valid,
             decisive: None,
             original,
-            shown_warnings: BTreeSet::new(),
+            shown_warnings: first.warning.iter().cloned().collect(),
         })
     }
 

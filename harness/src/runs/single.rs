@@ -15,7 +15,7 @@ use records::values::exit::{Exit, Failure};
 use runner::plans::{Plan, Request};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// Executes the only run of a command, and prints its summary.
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
@@ -24,7 +24,6 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     announce(plan, &screen, is_series);
     announce_settings(plan, &args.request, args.output.quiet);
 
-    let started = SystemTime::now();
     let Attempt { plan, folder, ended } = execute_attempts(args, plan, &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
     let finished = ended.inspect_err(|failure| {
@@ -42,7 +41,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
         screen.summary(&finished.verdict, &context(&plan, &folder), &style)
     };
     let exit = terminal::print(&text, finished.exit);
-    failed_code::keep(&plan, &folder, &finished.verdict, started);
+    failed_code::keep(&plan, &folder, &finished.verdict);
     Ok(exit)
 }
 

@@ -125,16 +125,13 @@ fn a_results_folder_that_cannot_be_written() {
     let left = place.harness("run --quiet --time 1s --results occupied");
     refused(&left, 255, "cannot create occupied", "--results DIR");
 
-    for (words, lines) in [("--count 2", 2), ("", 1)] {
+    for (words, is_series) in [("--count 2", true), ("", false)] {
         let words = format!("run --quiet --json {words} --time 1s --results occupied");
         let left = place.harness(&words);
         assert_eq!(left.code, 255, "{left:?}");
-        let documents = serde_json::Deserializer::from_str(&left.stdout);
-        let documents: Vec<serde_json::Value> = documents.into_iter().map(Result::unwrap).collect();
-        assert_eq!(documents.len(), lines, "{left:?}");
-        assert!(documents.iter().all(|document| document["verdict"] == "error"), "{left:?}");
-        // A series prints one line for each run, and a single run a document of several lines.
-        assert_eq!(left.stdout.lines().count() == lines, lines == 2, "a line each: {left:?}");
+        assert_eq!(left.json()["verdict"], "error", "{left:?}");
+        // A series prints a document as one line, and a single run as several.
+        assert_eq!(left.stdout.lines().count() == 1, is_series, "{left:?}");
     }
 }
 

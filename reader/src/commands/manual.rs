@@ -40,6 +40,7 @@ macro_rules! manual {
                 "report" or "reports": "the report, the logs and the messages of a run";
                 "trust": "what a verdict proves, and how to check it";
                 "shrinking": "reduce a failure to a few faults, or replay it exactly";
+                "retest" or "fixed": "how `harness retest` tells a fix from luck";
                 "trouble": "why a run is unknown or refused";
             }
             "Reference" in "reference" {

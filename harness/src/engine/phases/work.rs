@@ -59,12 +59,7 @@ pub(in crate::engine) async fn work(
         () = interrupted => Vec::new(),
     };
 
-    run.enter(Phase::Work);
-    if run.deployment.tested_system().profile().clients.detects_repeats {
-        run.notes.begin_repeats(never_repeated(run));
-    }
-    warn_of_gentler_plan(run);
-    run.emit(Event::Working { faults: run.plan.faults.clone() });
+    begin(run);
 
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
@@ -152,7 +147,13 @@ pub(in crate::engine) async fn work(
     Ok((ending, played))
 }
 
-fn warn_of_gentler_plan(run: &RunContext<'_>) {
+/// Enters the phase, and warns if the plan is gentler than usual.
+fn begin(run: &mut RunContext<'_>) {
+    run.enter(Phase::Work);
+    if run.deployment.tested_system().profile().clients.detects_repeats {
+        run.notes.begin_repeats(never_repeated(run));
+    }
+
     if run.plan.pacing.has_slower_timers {
         run.warn(SLOWER_TIMERS.to_owned());
     }
@@ -162,6 +163,7 @@ fn warn_of_gentler_plan(run: &RunContext<'_>) {
             "this run has only {rate} operations a second, because writes failed at a higher rate; `--rate` sets a fixed rate"
         ));
     }
+    run.emit(Event::Working { faults: run.plan.faults.clone() });
 }
 
 /// Returns the functions that clients must not repeat. If a client program holds a lock, a subscription or messages, any

@@ -7,10 +7,7 @@ use records::values::secrets::masked;
 use runner::plans::Plan;
 use runner::systems::OWN_PROGRAM;
 use std::collections::BTreeSet;
-use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The programs, scripts, libraries and images of some plans.
 pub(crate) struct TestedFiles {
@@ -67,16 +64,6 @@ impl TestedFiles {
         let mut contents = self.versions.clone();
         contents.extend(entries.map(|entry| entry.summary.clone()));
         digest(format!("{contents:?}{text}"))
-    }
-
-    /// Returns whether a file was written or replaced after `time`.
-    pub(crate) fn have_changed_since(&self, time: SystemTime) -> bool {
-        // A build may keep the time of modification, but no program can set that of the last change.
-        let changed = |about: Metadata| {
-            UNIX_EPOCH + Duration::new(about.ctime().unsigned_abs(), about.ctime_nsec() as u32)
-        };
-        let entries = self.entries().filter_map(|(path, _)| path.symlink_metadata().ok());
-        entries.filter(|about| !about.is_dir()).any(|about| changed(about) > time)
     }
 
     /// Returns the files, folders and links. A folder comes before its content.

@@ -214,22 +214,17 @@ fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
 }
 
 #[test]
-fn a_file_that_is_written_during_a_run_has_changed() {
+fn the_version_depends_on_contents_and_not_on_times() {
     let project = Project::with(&[("my.toml", "start = ['{here}/node']"), ("node", "old")]);
-    let files = tested::TestedFiles { needs: project.needs(), versions: [].into() };
-    // A build may give the new file an old time.
-    project.set_time("my.toml", 1);
+    let version = || tested::TestedFiles { needs: project.needs(), versions: [].into() }.version();
+    let before = version();
     project.set_time("node", 1);
-
-    let minute = Duration::from_secs(60);
-    assert!(files.have_changed_since(SystemTime::now() - minute));
-    assert!(!files.have_changed_since(SystemTime::now() + minute));
+    assert_eq!(version(), before);
 }
 
 #[test]
 fn the_version_of_the_reference_cluster_depends_on_the_harness() {
     let plan = Plan::resolve(&Request::default(), Seed(1)).unwrap();
-    let size = fs::metadata(std::env::current_exe().unwrap()).unwrap().len().to_string();
-    let versions = tested::TestedFiles::of_plan(&plan).versions;
-    assert!(versions.iter().any(|version| version.starts_with(&size)), "{versions:?}");
+    let program = digest(fs::read(std::env::current_exe().unwrap()).unwrap());
+    assert!(tested::TestedFiles::of_plan(&plan).versions.contains(&program));
 }

@@ -176,15 +176,14 @@ fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
 }
 
 #[test]
-fn a_pass_counts_only_with_at_least_the_rate_and_the_faults() {
+fn a_pass_counts_only_with_the_setup_of_a_run_that_failed() {
     let earlier = [planned("rate = 60", &id(STALE), six_runs(&[STALE]))];
     let pass = || run(&[], "partition");
-    let unlike = "since then, 0 runs tested for it";
+    let unlike = "no later run counts";
     for (flags, run, part) in [
-        // A higher rate tests at least as much.
-        ("rate = 70", pass(), "GONE"),
-        // A lower rate, fewer classes or a missing ability test less.
-        ("rate = 50", pass(), unlike),
+        ("rate = 60", pass(), "GONE"),
+        // Another rate, fewer classes and a missing ability are other setups.
+        ("rate = 70", pass(), unlike),
         ("rate = 60", RunRecord { faults: Some("kill".to_owned()), ..pass() }, unlike),
         ("rate = 60", RunRecord { unavailable: vec!["no FUSE".to_owned()], ..pass() }, unlike),
     ] {

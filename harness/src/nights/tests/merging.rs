@@ -52,6 +52,17 @@ fn a_merge_after_a_retry_replaces_the_first_merge_and_keeps_its_failure() {
 }
 
 #[test]
+fn a_retry_does_not_make_up_for_an_unreadable_attempt() {
+    let [shards, results] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let first = JournalWriter::create(shards.path(), header(1, Shard { number: 1, count: 2 }));
+    std::fs::write(first.unwrap().journal.path(), "damaged\n").unwrap();
+    attempt(shards.path(), 2, "", "", true);
+
+    let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+    assert_eq!(merged.gaps.len(), 2, "one is the missing second shard: {:?}", merged.gaps);
+}
+
+#[test]
 fn a_merge_does_not_replace_one_with_more_runs() {
     let [shards, other, results] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     attempt(shards.path(), 1, "", "", true);

@@ -36,7 +36,12 @@ fn store(folder: &Path, shard: Shard, known: Value, run: &Value) {
     let mut header = json!(header(1, shard));
     header["night"] = json!(1);
     header["plan"]["known"] = known;
-    let runs = format!("{}\n", json!({"run": run})).repeat(12);
+    let mut runs = String::new();
+    for repetition in (shard.number..).step_by(shard.count).take(12) {
+        let mut run = run.clone();
+        run["repetition"] = json!(repetition);
+        runs += &format!("{}\n", json!({"run": run}));
+    }
     std::fs::create_dir_all(folder).unwrap();
     std::fs::write(folder.join("journal.jsonl"), format!("{header}\n{runs}\"end\"\n")).unwrap();
 }

@@ -38,7 +38,7 @@ pub(super) enum Obstacle {
 pub(crate) struct Answer {
     pub(crate) failure: Finding,
     pub(super) system: String,
-    /// The failures of the code that had this one.
+    /// The failures of the old code.
     known: Vec<Finding>,
     /// The failures of the first run that had this one.
     beside: Vec<Finding>,
@@ -108,13 +108,15 @@ impl Answer {
             0 => sample.wants_pass(position, originals),
             _ => sample.wants_rate(position, originals),
         };
-        let of_own = match &self.shrunk {
-            _ if own.counts.failures > 0 => own.wants_rate(position, originals),
-            Some(shrunk) if shrunk.counts.failures > 0 => None,
-            Some(_) => own.wants_whole(position, originals),
+        let of_shrunk = self.shrunk.as_ref().and_then(passes_or_rate);
+        if own.counts.failures > 0 {
+            return own.wants_rate(position, originals).or(of_shrunk);
+        }
+        match &self.shrunk {
+            Some(shrunk) if shrunk.counts.failures > 0 => of_shrunk,
+            Some(_) => own.wants_whole(position, originals).or(of_shrunk),
             None => own.wants_whole(position, originals).or(own.wants_pass(position, originals)),
-        };
-        of_own.or(self.shrunk.as_ref().and_then(passes_or_rate))
+        }
     }
 
     /// Counts a replay of this system. Returns what it says about the failure, if its original had the failure.
@@ -130,8 +132,7 @@ impl Answer {
 
         // The failure may have moved to the replay of another run.
         let found = &document.failures;
-        let is_same = |seen: &Finding| self.failure.signature.may_equal(&seen.signature);
-        let has_moved = outcome.is_none() && found.iter().any(is_same);
+        let has_moved = outcome.is_none() && self.sought().is_among(found);
         self.own.counts.failures += usize::from(has_moved);
         if has_moved || outcome == Some(TrialOutcome::Failed) {
             self.example = Some(run.clone());
@@ -143,8 +144,12 @@ impl Answer {
         outcome
     }
 
+    fn sought(&self) -> SoughtFailure {
+        SoughtFailure::new(self.failure.clone(), self.beside.clone())
+    }
+
     fn may_have_become(&self, other: &Finding) -> bool {
-        let mut sought = SoughtFailure::new(self.failure.clone(), self.beside.clone());
+        let mut sought = self.sought();
         let is_known = other.among(&self.known).is_some()
             || self.known.iter().any(|known| known.among(slice::from_ref(other)).is_some());
         sought.known_ids.extend(is_known.then(|| other.id()));

@@ -5,10 +5,10 @@ use super::evidence::Evidence;
 use super::original::Original;
 use super::sample::Length;
 use super::scope::Scope;
-use crate::batch::{RunRow, trials};
+use crate::batch::trials;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::Finding;
-use reader::verdicts::trials::TrialOutcome;
+use reader::verdicts::trials::{RunRow, TrialOutcome};
 use records::RunFolder;
 use records::values::exit::Exit;
 use std::slice;
@@ -117,11 +117,14 @@ impl Retest {
         let system = original.system.clone();
         self.add_other_failures(&system, run, &document.failures);
 
-        match is_undecided {
-            _ if outcomes.contains(&TrialOutcome::Failed) => "failed",
-            true => "undecided",
-            false if document.failures.is_empty() => "passed",
-            false => "passed, apart from another failure",
+        if outcomes.contains(&TrialOutcome::Failed) {
+            "failed"
+        } else if is_undecided {
+            "undecided"
+        } else if document.failures.is_empty() {
+            "passed"
+        } else {
+            "passed, apart from another failure"
         }
     }
 

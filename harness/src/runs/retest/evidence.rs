@@ -7,10 +7,10 @@ use super::counts::RunCounts;
 use super::original::Original;
 use super::sample::{Member, Sample};
 use super::scope::{FailedRun, Scope, copy_of};
-use crate::batch::{FailureRate, RunRow, failed_code, suspect_classes, trials};
+use crate::batch::{FailureRate, failed_code, suspect_classes, trials};
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
-use reader::verdicts::trials::SoughtFailure;
+use reader::verdicts::trials::{RunRow, SoughtFailure};
 use records::{RunFolder, causes};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,11 +62,12 @@ impl<'a> Evidence<'a> {
         runs.filter(|(run, _)| run.past.system == self.system).flat_map(|(_, rows)| rows)
     }
 
-    /// Returns all failures that were seen on code with this one.
+    /// Returns all failures that were seen on the old code. An edit may have given this one a further form.
     pub(super) fn known_failures(&self) -> Vec<Finding> {
         let failed = self.scope.failed.iter().map(|run| &run.past);
         let runs = failed.chain(&self.scope.series).filter(|run| run.system == self.system);
-        let rows = self.all_trials().filter(|row| self.failing_codes.contains(&row.code));
+        let codes = &self.old_codes & &self.failing_codes;
+        let rows = self.all_trials().filter(|row| codes.contains(&row.code));
         let all = runs.flat_map(|run| &run.failures).chain(rows.flat_map(|row| &row.failures));
         let by_id = BTreeMap::from_iter(all.map(|failure| (failure.id(), failure)));
         by_id.into_values().cloned().collect()

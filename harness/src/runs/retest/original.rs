@@ -1,11 +1,11 @@
 //! A run whose plan is replayed. A replay that has done less than its original says nothing by passing.
 
 use super::scope::FailedRun;
-use crate::batch::RunRow;
 use faults::class_name;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
+use reader::verdicts::trials::RunRow;
 use records::limits::{self, Limit, LimitNote};
 use records::{LineFile, RunFolder};
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl Original {
         }
     }
 
-    /// Returns the shrunk schedule of `run`, for which the run of the `example` stands.
+    /// Returns the shrunk schedule of `run`. The `example` is a run that has failed with that schedule.
     pub(super) fn of_shrunk(run: &FailedRun, example: &RunRow) -> Self {
         let played = RunFolder::at(&run.past.folder.root().join(&example.folder));
         Self {

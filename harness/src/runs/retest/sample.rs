@@ -26,6 +26,19 @@ pub(super) enum Length {
     Whole,
 }
 
+impl Length {
+    /// Returns how long a replay must work to come well beyond a `failure` that showed at `time`.
+    fn beyond(time: Option<Duration>, failure: &Finding) -> Self {
+        let Some(time) = time else { return Self::Whole };
+        let margin = if failure.is_of_crash_state() { CRASH_STATE_MARGIN } else { MARGIN };
+        Self::Limited(Duration::from_secs((time.mul_f64(MARGIN_FACTOR) + margin).as_secs()))
+    }
+
+    fn beyond_finding(finding: &Finding) -> Self {
+        Self::beyond(finding.time.map(|time| Duration::from_nanos(time.0)), finding)
+    }
+}
+
 /// One plan of a sample.
 pub(super) struct Member {
     /// The position among the originals of the retest.
@@ -77,19 +90,9 @@ pub(super) struct Sample {
 impl Sample {
     /// `seen` has the failure as each run that counts for the rate had it.
     pub(super) fn new(members: Vec<Member>, counts: RunCounts, seen: &[&Finding]) -> Self {
-        let of_members = members.iter().map(|member| member.sought.due());
-        let of_others = seen.iter().map(|seen| seen.time.map(|time| Duration::from_nanos(time.0)));
-        let is_of_crash_state = members.iter().any(|member| member.finding.is_of_crash_state());
-        let margin = if is_of_crash_state { CRASH_STATE_MARGIN } else { MARGIN };
-
-        let length = |time: Option<Duration>| match time {
-            Some(time) => {
-                let limit = time.mul_f64(MARGIN_FACTOR) + margin;
-                Length::Limited(Duration::from_secs(limit.as_secs()))
-            }
-            None => Length::Whole,
-        };
-        let needed_length = of_members.chain(of_others).map(length).max().unwrap_or(Length::Whole);
+        let of_members = members.iter().map(|it| Length::beyond(it.sought.due(), &it.finding));
+        let of_others = seen.iter().map(|seen| Length::beyond_finding(seen));
+        let needed_length = of_members.chain(of_others).max().unwrap_or(Length::Whole);
         Self { members, counts, needed_length, shortfall: None }
     }
 
@@ -178,6 +181,11 @@ impl Sample {
         if let Some(rate) = member.reduced.as_mut().filter(|_| self.counts.is_of_old_code) {
             *rate = *rate + FailureRate::of([outcome == TrialOutcome::Failed].into_iter());
         }
+        // An edit may have delayed the failure, so later replays must come beyond this one too.
+        if let Some(seen) = member.finding.among(&document.failures) {
+            self.needed_length = self.needed_length.max(Length::beyond_finding(seen));
+        }
+
         let has_ended_early = !is_whole || (replay.fails_fast && !document.failures.is_empty());
         match outcome {
             TrialOutcome::Failed => self.counts.failures += 1,
@@ -192,7 +200,12 @@ impl Sample {
                 self.counts.undecided += 1;
             }
         }
-        self.counts.passes = self.counted(|member| member.passes);
+
+        // A rate needs every run. Only the passes that show a fix must be spread over the plans.
+        self.counts.passes = match self.counts.is_of_old_code || self.counts.failures > 0 {
+            true => self.members.iter().map(|member| member.passes).sum(),
+            false => self.counted(|member| member.passes),
+        };
         Some(outcome)
     }
 }

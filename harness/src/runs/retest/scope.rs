@@ -98,7 +98,9 @@ impl Scope {
         for FailedRun { past, .. } in &self.failed {
             for failure in &past.failures {
                 let id = failure.id();
-                let is_listed = sought.iter().any(|(its, it)| *its == past.system && it.id() == id);
+                let is_listed = sought
+                    .iter()
+                    .any(|(system, listed)| *system == past.system && listed.id() == id);
                 if !is_listed && self.wanted.as_ref().is_none_or(|wanted| *wanted == id) {
                     sought.push((&past.system, failure));
                 }

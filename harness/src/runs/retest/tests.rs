@@ -4,10 +4,11 @@ use super::Status::{Fixed, NotFixed, Unknown};
 use super::counts::StateCounts;
 use super::original::Work;
 use super::*;
-use crate::batch::{FailureRate, RunRow, failed_code, trials};
+use crate::batch::{FailureRate, failed_code, trials};
 use crate::nights::past::{PastRun, PastRuns};
 use faults::Random;
 use reader::verdicts::failures::{Finding, Gravity};
+use reader::verdicts::trials::RunRow;
 use reader::verdicts::{Check, OutcomeCounts, Verdict, VerdictDocument};
 use records::RunFolder;
 use records::limits::{Limit, LimitNote};
@@ -295,6 +296,22 @@ fn a_missed_write_neither_accuses_a_loss_nor_goes_unreported() {
     let series = Series::of("lost-write, lost-write, lost-write, lost-write");
     let retest = series.retest("new", |_, replay| if replay == 4 { "missed-write" } else { "" });
     assert_eq!((statuses(&retest), retest.also_found.len()), (vec![Unknown], 1));
+}
+
+#[test]
+fn a_loss_in_the_replay_of_another_run_is_not_dropped() {
+    let series = Series::of("missed-write, missed-write, missed-write, a, a, a");
+    let retest = series.retest("new", |run, _| if run == 5 { "lost-write" } else { "" });
+    assert_eq!(retest.exit(), Exit::Invalid, "the missed writes may have been that loss");
+}
+
+#[test]
+fn a_measurement_ends_although_one_run_cannot_be_replayed() {
+    let series = Series::of(&format!("a, a{}", ",".repeat(18)));
+    let has_copy = |run: &scope::FailedRun| run.past.folder.name() == "0";
+    let old = series.on("new").of_old_code(|run| has_copy(run).then(|| "old".to_owned()));
+    let measurement = played(&old, |_, replay| if replay < 50 { "" } else { "a" });
+    assert_eq!(replays(&measurement), 6, "it gives up after six passes");
 }
 
 #[test]

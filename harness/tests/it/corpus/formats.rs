@@ -47,7 +47,7 @@ fn promised_versions() -> BTreeSet<(String, u64)> {
 fn each_version_that_is_promised_or_written_has_a_sample() {
     let stored = Place::new();
     unpack_runs(&stored);
-    for archive in ["nights", "earlier-nights", "night-with-doubts", "series"] {
+    for archive in ["nights", "earlier-nights", "night-with-doubts", "series", "retested"] {
         unpack(&stored, archive);
     }
     let mut samples = versions_in(stored.directory.path());

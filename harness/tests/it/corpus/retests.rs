@@ -20,7 +20,10 @@ fn with_flawed_store() -> Place {
 
 fn retest(place: &Place, archive: &str) -> String {
     unpack(place, archive);
-    let left = place.harness(&format!("retest {archive} --count 1 --jobs 1 --json"));
+    // The sample with a journal has no page.
+    let target =
+        if archive == "retested" { "retested/series-20270105T201932-351.jsonl" } else { archive };
+    let left = place.harness(&format!("retest {target} --count 1 --jobs 1 --json"));
     let answer = left.json();
 
     let mut rows = row(&format!("retest {archive}: exit {}", left.code), &answer, "format replays");
@@ -39,7 +42,7 @@ fn stored_trials_say_how_often_the_old_code_failed() {
     let place = with_flawed_store();
     place.file("flawed/server.py", "raise SystemExit(1)");
 
-    let archives = ["series", "runs/shrunk", "runs/0.6.0-rate"];
+    let archives = ["series", "retested", "runs/shrunk", "runs/0.6.0-rate"];
     assert_expected("retests", &archives.map(|archive| retest(&place, archive)).concat());
 }
 

@@ -5,6 +5,7 @@
 //! `onset` says how far that is.
 
 mod onset;
+mod row;
 #[cfg(test)]
 mod tests;
 
@@ -12,6 +13,7 @@ use super::Reason;
 use super::failures::{FailureKind, Finding, Gravity, Reach};
 use onset::Onset;
 use records::RunFolder;
+pub use row::RunRow;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::slice;
@@ -100,8 +102,8 @@ impl SoughtFailure {
         Onset::read(self.example.as_ref()?, &self.failure)
     }
 
-    /// A neighbour that was listed beside the failure does not stand for it.
-    fn is_among(&self, found: &[Finding]) -> bool {
+    /// Returns whether a run has the failure. A neighbour that was listed beside the failure does not stand for it.
+    pub fn is_among(&self, found: &[Finding]) -> bool {
         let mut found = found.to_vec();
         found.retain(|seen| {
             seen.signature == self.failure.signature
