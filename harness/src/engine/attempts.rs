@@ -3,10 +3,11 @@
 //! A run never changes its plan. The attempt ends and is judged, because the load may have caused a failure. If it has
 //! found nothing, the next attempt takes its place, and keeps its folder.
 
-use super::RunResult;
+use super::{Options, RunResult};
 use crate::migrate;
 use faults::disk::Confined;
 use reader::verdicts::judging;
+use records::plan::PlanRecord;
 use records::values::exit::{Exit, Failure};
 use records::{Observed, RunFolder};
 use runner::plans::{Plan, Request};
@@ -80,11 +81,22 @@ fn was_overloaded(run: &RunFolder) -> bool {
     observations.iter().any(|seen| seen.what == Observed::RateLowered)
 }
 
-/// Returns the rate that overloaded the system in a finished run, if any did. A replay of such a run begins at that
-/// rate, and may go on to lower ones. Any other replay keeps the rate of its plan.
-pub(crate) fn overloading_rate(run: &RunFolder) -> Option<u32> {
-    let planned = judging::read_plan(run).ok()?.rate_per_second;
-    migrate::first_rate(run).or(was_overloaded(run).then_some(planned))
+/// Prepares the first plan of a run that has the default rate, which may be lowered.
+pub(crate) fn allow_lower_rate(plan: &mut Plan, options: &mut Options) {
+    // The default rate was chosen for the systems whose timing the harness sets.
+    options.may_lower_rate = !plan.system().profile().nodes.takes_settings;
+    plan.pacing.watches_rate = options.may_lower_rate;
+}
+
+/// Prepares the plan of a replay, so that it does what its `original` did.
+pub(crate) fn repeat(original: &RunFolder, plan: &mut PlanRecord, options: &mut Options) {
+    // Only the replay of an overloaded attempt may go on to lower rates.
+    let overloaded_at = was_overloaded(original).then_some(plan.rate_per_second);
+    if let Some(rate) = migrate::first_rate(original).or(overloaded_at) {
+        plan.rate_per_second = rate;
+        plan.pacing.watches_rate = true;
+        options.may_lower_rate = true;
+    }
 }
 
 /// Returns whether an attempt has found nothing, and nobody has interrupted it.

@@ -73,22 +73,20 @@ fn execute_attempts(
         capture: args.capture,
         moments: args.moments_file(),
         work_limit: args.work_limit(),
-        may_lower_rate: args.request.rate.is_none() && args.replay.is_none(),
         ..engine::Options::default()
     };
     match &args.replay {
         // The emulator plays only the plan as it stands.
         _ if args.exact.is_on => {}
-        Some(original) => {
-            if let Some(rate) = attempts::overloading_rate(&RunFolder::open(original)?) {
-                first.rate_per_second = rate;
-                options.may_lower_rate = true;
+        Some(original) => attempts::repeat(&RunFolder::open(original)?, &mut first, &mut options),
+        None => {
+            if args.request.rate.is_none() {
+                attempts::allow_lower_rate(&mut first, &mut options);
+            }
+            if plan.has_shortened_timers(&args.request) {
+                first.subject.needs_slower_timers = Some(Arc::default());
             }
         }
-        None if plan.has_shortened_timers(&args.request) => {
-            first.subject.needs_slower_timers = Some(Arc::default());
-        }
-        None => {}
     }
 
     let mut is_restart = false;

@@ -194,8 +194,10 @@ impl Test {
     }
 
     fn execute(mut self, name: &str) -> Result<Outcome, Failure> {
-        self.options.may_lower_rate = self.request.rate.is_none();
-        let plan = self.plan()?;
+        let mut plan = self.plan()?;
+        if self.request.rate.is_none() {
+            attempts::allow_lower_rate(&mut plan, &mut self.options);
+        }
         let results = self.results.unwrap_or_else(default_results);
         let connections = self.client.map(Connections::new);
         let last = attempts::execute(plan, &self.request, |plan| {

@@ -49,6 +49,9 @@ pub struct Pacing {
     /// Whether the run has the system's default timers, because the machine was too busy for those of fast rounds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_slower_timers: bool,
+    /// Whether the faults wait until it is clear whether the system bears the rate.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub watches_rate: bool,
     /// Whether the run has a lower rate than the default, because the default overloaded the system.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_lower_rate: bool,

@@ -27,9 +27,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Returns whether the attempt must end, because its rate is too high. The workers must be running.
 pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: &Pace) -> bool {
-    // The default rate was chosen for the systems whose timing the harness sets.
-    let may_lower = run.options.may_lower_rate && !run.plan.system().profile().nodes.takes_settings;
-    if !may_lower || attempts::lower_rate(run.plan).is_none() {
+    if !run.plan.pacing.watches_rate || attempts::lower_rate(run.plan).is_none() {
         return false;
     }
 
@@ -47,7 +45,8 @@ pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: &Pace) -> bool {
 }
 
 async fn is_load_the_cause(run: &RunContext<'_>, pace: &Pace) -> bool {
-    if !is_overloaded(run).await {
+    // A replay that must keep its rate waits too, so that its faults come as late as those of its original.
+    if !is_overloaded(run).await || !run.options.may_lower_rate {
         return false;
     }
 

@@ -128,17 +128,25 @@ fn chosen_retests() -> Vec<Chosen> {
             "the error has become a crash",
         ),
         (RetestOfSeries, ReadsWhileCutOff, None, Delay, NotFixed, "one replay has the full length"),
-        (RetestOfSeries, NeverFailsOver, None, FixOfAll, RightlyFixed, "a fix is seen"),
         (
-            RetestOfRun,
-            DropsWritesUnderLoad,
+            RetestOfSeries,
+            NeverFailsOver,
             None,
-            FixOfAll,
-            RightlyFixed,
-            "the fix of a slow store is seen",
+            Delay,
+            NotFixed,
+            "the faults of a replay come as late",
         ),
+        (RetestOfSeries, NeverFailsOver, None, FixOfAll, RightlyFixed, "a fix is seen"),
     ];
-    rows.map(combine).into()
+    let mut chosen = Vec::from(rows.map(combine));
+
+    let slow = Combination::new(RetestOfSeries, CrashesAfterRestart, None, FixOfAll);
+    chosen.push((
+        Combination { is_slow: true, ..slow },
+        RightlyFixed,
+        "the fix of a slow store is seen",
+    ));
+    chosen
 }
 
 /// What judges the edited code.

@@ -83,10 +83,7 @@ impl Simulation {
     pub(crate) fn replaying(mut self, original: &RunFolder, work_limit: Option<Duration>) -> Self {
         self.options.work_limit = work_limit;
         let mut plan = judging::read_plan(original).unwrap();
-        if let Some(rate) = attempts::overloading_rate(original) {
-            plan.rate_per_second = rate;
-            self.options.may_lower_rate = true;
-        }
+        attempts::repeat(original, &mut plan, &mut self.options);
         self.playing(plan)
     }
 
@@ -160,7 +157,7 @@ impl Simulation {
 
     /// Executes the run with these flags of a [`Request`].
     #[tokio::main(flavor = "current_thread", start_paused = true)]
-    pub(crate) async fn run(self, flags: &str) -> SimulatedRun {
+    pub(crate) async fn run(mut self, flags: &str) -> SimulatedRun {
         let directory = TempDir::with_prefix("harness-test-").unwrap();
         let clock = RunClock::simulated();
         let request = self.request(flags, &directory);
@@ -173,6 +170,9 @@ impl Simulation {
             Some(record) => recorded_plan(record, subject),
             None => Plan::resolve_for(&request, seed, subject).unwrap(),
         };
+        if self.options.may_lower_rate {
+            attempts::allow_lower_rate(&mut plan, &mut self.options);
+        }
         self.edit.into_iter().for_each(|edit| edit(&mut plan));
         let folder =
             RunFolder::create(directory.path(), "simulated", &plan.workload, seed).unwrap();
