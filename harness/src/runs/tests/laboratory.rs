@@ -1,6 +1,6 @@
 //! Plays the simulated runs. Many combinations need the same run, so each is played once.
 
-use super::store::{Bug, Code, Store};
+use super::store::{Bug, Code, Speed, Store};
 use crate::engine::tests::simulation::{SimulatedRun, Simulation};
 use crate::runs::retest::Replay;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 const SYSTEM: &str = "name = 'fake'\nabout = 'x'\nstart = 'x'\nrestart = 'x'\nclient = 'x'\nports.client = 1\n\
     powers = ['cut', 'kill']\nrecovery_limit = '4s'\nprobe = 'x'\n";
 const FLAGS: &str = "--keys 2+ --faults partition,kill --min-time 8s";
-/// This load is too much for the slow store.
+/// The load of a store that is not fast.
 const HIGH_LOAD: &str = "--clients 20 --rate 100";
 /// A replay keeps the plan of its original, so its seed decides only how long messages take.
 const FIRST_REPLAY_SEED: u64 = 100;
@@ -91,7 +91,7 @@ impl Laboratory {
     /// Plays attempts until one stands. The harm is that of all attempts.
     fn play(&self, simulation: &dyn Fn() -> Simulation, code: &Code, seed: u64) -> Experiment {
         let system = self.directory.path().join("fake.toml");
-        let load = if code.is_slow { HIGH_LOAD } else { "" };
+        let load = if code.speed == Speed::Fast { "" } else { HIGH_LOAD };
         let flags = format!("--system {} {FLAGS} {load} --seed {seed}", system.display());
 
         let mut harm = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Crosses the features that judge across runs, in simulated time: no night is green with a bug that its plan does not
 //! list, and no failure is FIXED while its bug is there.
 //!
-//! A combination has a planted bug, perhaps a second one, an edit of the code, and a rate that is kept or lowered. `store`
+//! A combination has a planted bug, perhaps a second one, an edit of the code, and a speed of the store. `store`
 //! plants the bugs and knows which of them acted, `laboratory` plays the runs, and `nights` and `retests` judge
 //! them. `CROSSINGS=1000` draws more combinations, and `CROSSING_SEED` draws others. `--nocapture` shows the counts,
 //! and why a night without a new bug was not green.
@@ -15,7 +15,7 @@ use Command::{Night, RetestOfRun, RetestOfSeries};
 use faults::Random;
 use laboratory::Laboratory;
 use std::collections::BTreeMap;
-use store::{Bug, Code, Edit};
+use store::{Bug, Code, Edit, Speed};
 
 /// How many combinations an ordinary test run draws.
 const DRAWN: u64 = 4;
@@ -92,7 +92,7 @@ fn chosen_nights() -> Vec<Chosen> {
 
     // With the slow store, the crash ends each run before a fault has lasted for the limit.
     let hiding = Combination::new(Night, CrashesWhileCutOff, Some(NeverFailsOver), Comment);
-    let hiding = Combination { is_slow: true, ..hiding };
+    let hiding = Combination { speed: Speed::Slow, ..hiding };
     chosen.push((hiding, Red, "the crash of one node does not explain the silence of the others"));
     chosen
 }
@@ -103,14 +103,6 @@ fn chosen_retests() -> Vec<Chosen> {
     use Outcome::*;
 
     let rows = [
-        (
-            RetestOfRun,
-            DropsWritesUnderLoad,
-            None,
-            Comment,
-            NotFixed,
-            "a replay has the rate that failed",
-        ),
         (
             RetestOfRun,
             CrashesAfterRestart,
@@ -140,12 +132,13 @@ fn chosen_retests() -> Vec<Chosen> {
     ];
     let mut chosen = Vec::from(rows.map(combine));
 
-    let slow = Combination::new(RetestOfSeries, CrashesAfterRestart, None, FixOfAll);
-    chosen.push((
-        Combination { is_slow: true, ..slow },
-        RightlyFixed,
-        "the fix of a slow store is seen",
-    ));
+    for (edit, outcome, why) in [
+        (Comment, NotFixed, "a replay begins with the rate that has overloaded the store"),
+        (FixOfAll, RightlyFixed, "a replay goes on to a lower rate, as a run does"),
+    ] {
+        let combination = Combination::new(RetestOfRun, DropsWritesUnderLoad, None, edit);
+        chosen.push((Combination { speed: Speed::Overloaded, ..combination }, outcome, why));
+    }
     chosen
 }
 
@@ -166,8 +159,7 @@ struct Combination {
     first: Bug,
     second: Option<Bug>,
     edit: Edit,
-    /// Whether the store is so slow that each run lowers its rate.
-    is_slow: bool,
+    speed: Speed,
     /// Whether a retest can play a copy of the old code.
     has_copy: bool,
 }
@@ -191,7 +183,8 @@ enum Outcome {
 impl Combination {
     fn new(command: Command, first: Bug, second: Option<Bug>, edit: Edit) -> Self {
         let needs_load = [Some(first), second].contains(&Some(Bug::DropsWritesUnderLoad));
-        Self { command, first, second, edit, is_slow: needs_load, has_copy: false }
+        let speed = if needs_load { Speed::Slow } else { Speed::Fast };
+        Self { command, first, second, edit, speed, has_copy: false }
     }
 
     fn draw(random: &mut Random) -> Self {
@@ -205,7 +198,9 @@ impl Combination {
         let second = random.chance(70).then(|| pick(&others, random));
         let command = pick(&[Night, Night, RetestOfRun, RetestOfSeries], random);
         let mut combination = Self::new(command, first, second, pick(&Edit::DRAWN, random));
-        combination.is_slow = combination.is_slow || random.chance(25);
+        if combination.speed == Speed::Fast && random.chance(25) {
+            combination.speed = Speed::Slow;
+        }
         combination.has_copy = random.chance(50);
         // A night says nothing about a fix, so only a retest gets delays.
         if command != Night && combination.edit == Edit::Comment && second.is_some() {
@@ -223,7 +218,7 @@ impl Combination {
 
     /// Returns the code with both bugs, before the edit.
     fn code(&self) -> Code {
-        Code::new([self.first].into_iter().chain(self.second), self.is_slow)
+        Code::new([self.first].into_iter().chain(self.second), self.speed)
     }
 
     fn edited_code(&self) -> Code {

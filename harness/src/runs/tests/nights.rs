@@ -21,7 +21,7 @@ const WRONG_VALUES: u32 = 4;
 #[allow(clippy::print_stdout, reason = "`--nocapture` shows the reasons")]
 pub(super) fn ask(combination: &Combination, laboratory: &mut Laboratory) -> Outcome {
     let first = combination.first;
-    let code = Code::new([first], combination.is_slow);
+    let code = Code::new([first], combination.speed);
     let first_night = FIRST_SEEDS.map(|seed| laboratory.run(&code, seed));
     let proposed = proposed_entries(&journal(&first_night, "", laboratory));
     let own = proposed.into_iter().filter(|(kind, _)| kind == first.kind());

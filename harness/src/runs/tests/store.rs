@@ -8,8 +8,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use workloads::{KvAnswer, KvOperation};
 
-/// How long the slow store works on one write.
-const WRITE_TIME: Duration = Duration::from_millis(100);
 /// The slow store is overloaded if its queue takes this long.
 const LONG_QUEUE: Duration = Duration::from_millis(500);
 /// The store claims to recover within 4 s, so a briefer silence does no harm.
@@ -99,11 +97,21 @@ impl Edit {
         [Self::Comment, Self::NewMessages, Self::Assertion, Self::FixOfSecond, Self::FixOfAll];
 }
 
+/// How the store bears the load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Speed {
+    Fast,
+    /// Writes wait in a queue, but mostly succeed.
+    Slow,
+    /// Writes time out, so that each run starts again with a lower rate.
+    Overloaded,
+}
+
 /// One version of the store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Code {
     pub(super) bugs: BTreeSet<Bug>,
-    pub(super) is_slow: bool,
+    pub(super) speed: Speed,
     has_new_messages: bool,
     /// The bug that an assertion turns into a crash.
     asserted: Option<Bug>,
@@ -111,9 +119,9 @@ pub(super) struct Code {
 }
 
 impl Code {
-    pub(super) fn new(bugs: impl IntoIterator<Item = Bug>, is_slow: bool) -> Self {
+    pub(super) fn new(bugs: impl IntoIterator<Item = Bug>, speed: Speed) -> Self {
         let bugs = bugs.into_iter().collect();
-        Self { bugs, is_slow, has_new_messages: false, asserted: None, delayed: None }
+        Self { bugs, speed, has_new_messages: false, asserted: None, delayed: None }
     }
 
     pub(super) fn edited(mut self, edit: Edit, first: Bug) -> Self {
@@ -182,10 +190,12 @@ impl Store {
             return if is_asserted { self.crash("an invariant does not hold") } else { reply };
         }
 
-        if is_read || !self.code.is_slow {
-            return Reply::Serve;
-        }
-        let wait = self.queue() + WRITE_TIME;
+        let write_time = match self.code.speed {
+            Speed::Slow if !is_read => Duration::from_millis(100),
+            Speed::Overloaded if !is_read => Duration::from_millis(200),
+            _ => return Reply::Serve,
+        };
+        let wait = self.queue() + write_time;
         self.busy_until = Some(Instant::now() + wait);
         Reply::Slow(wait)
     }
