@@ -87,7 +87,9 @@ async fn is_overloaded(run: &RunContext<'_>) -> bool {
             return true;
         }
         if Instant::now() >= end {
-            return unknown > ok || now.fail - before.fail > ok * REFUSALS_PER_WRITE;
+            // A system that is known to be slow may fill its queue gradually, and stall only during the faults.
+            let tolerated = if run.plan.pacing.has_lower_rate { 0 } else { ok };
+            return unknown > tolerated || now.fail - before.fail > ok * REFUSALS_PER_WRITE;
         }
     }
 }
