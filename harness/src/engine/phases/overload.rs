@@ -26,7 +26,9 @@ const REFUSALS_PER_WRITE: u64 = 10;
 const POLL: Duration = Duration::from_millis(10);
 
 /// Returns whether the attempt must end, because its rate is too high. The workers must be running.
-pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: &Pace) -> bool {
+pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: Option<&Pace>) -> bool {
+    // A run of only the user's programs has no pace.
+    let Some(pace) = pace else { return false };
     if !run.plan.pacing.watches_rate || attempts::lower_rate(run.plan).is_none() {
         return false;
     }

@@ -63,10 +63,7 @@ pub(in crate::engine) async fn work(
 
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
-    let is_overloaded = match pace {
-        Some(pace) => overload::ends_attempt(run, &pace).await,
-        None => false,
-    };
+    let is_overloaded = overload::ends_attempt(run, pace.as_deref()).await;
     if is_overloaded {
         stop.send_replace(true);
     }
