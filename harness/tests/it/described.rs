@@ -153,6 +153,8 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
     work_until(&place, "tiny_node.py", "len(ok('read', 'write', 'cas')) > 50");
+    // Only n1 takes writes, so a long partition of n1 would leave a doubt about the failover.
+    place.file("tiny.toml", format!("failover = 'none'\n{}", place.read("tiny.toml")));
     place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
