@@ -57,6 +57,11 @@ fn work_until(place: &Place, node: &str, condition: &str) {
     place.file(node, AWAIT_WORK.replace("CONDITION", condition) + &place.read(node));
 }
 
+/// Only n1 of the tiny store takes writes, so a long partition of n1 would leave a doubt about the failover.
+fn claim_no_failover(place: &Place) {
+    place.file("tiny.toml", format!("failover = 'none'\n{}", place.read("tiny.toml")));
+}
+
 #[test]
 fn the_examples_can_be_read() {
     let place = Place::new();
@@ -88,6 +93,7 @@ fn nodes_share_a_network_if_their_file_says_that_they_can() {
         return;
     }
     let place = with_examples();
+    claim_no_failover(&place);
     let words =
         "run --system tiny.toml --nodes 3 --faults partition --min-time 2s --rate 100 --seed 3 -q";
     let left = place.valid_by("results", || place.harness_without_namespaces(words));
@@ -153,8 +159,7 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
     work_until(&place, "tiny_node.py", "len(ok('read', 'write', 'cas')) > 50");
-    // Only n1 takes writes, so a long partition of n1 would leave a doubt about the failover.
-    place.file("tiny.toml", format!("failover = 'none'\n{}", place.read("tiny.toml")));
+    claim_no_failover(&place);
     place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
