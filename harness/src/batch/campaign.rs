@@ -9,7 +9,7 @@ use records::values::exit::Failure;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-/// How soon the loop notices a signal, or a campaign whose time has run out.
+/// How often the loop checks for a signal, and asks the campaign for its demand.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Decides which runs are played.

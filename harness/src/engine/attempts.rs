@@ -63,7 +63,10 @@ pub(crate) fn gentler_plan(
         return Ok(Some(slower));
     }
 
-    let Some(rate) = lower_rate(plan).filter(|_| was_overloaded(folder)) else { return Ok(None) };
+    if !was_overloaded(folder) {
+        return Ok(None);
+    }
+    let Some(rate) = lower_rate(plan) else { return Ok(None) };
     let mut gentler = plan.clone();
     gentler.rate_per_second = rate;
     gentler.pacing.keeps_rate = true;

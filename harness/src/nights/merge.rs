@@ -71,8 +71,8 @@ pub(crate) fn merge(
     Ok(writer.journal)
 }
 
-/// Returns the attempt at a shard whose passes count. That is the last one, unless only an earlier attempt on the same
-/// code has finished.
+/// Returns the attempt that supplies the passes of a shard. That is the last attempt, unless only an earlier attempt
+/// on the same code has finished.
 fn counted_attempt(attempts: &[NightJournal], number: usize) -> Option<&NightJournal> {
     let mut of_shard = attempts.iter().filter(|attempt| attempt.header.shard.number == number);
     let last = of_shard.clone().next_back()?;
@@ -175,7 +175,7 @@ fn refuse_to_lose_runs(
     Err(Failure::usage(text).hint("name all shards, or another folder with `--results`"))
 }
 
-/// Appends a run to the merged journal, and links its folder. A run whose folder is gone names none.
+/// Appends a run to the merged journal, and links its folder. If the folder is gone, the record has an empty name.
 fn append_run(
     writer: &mut JournalWriter,
     attempt: &NightJournal,

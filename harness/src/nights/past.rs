@@ -1,5 +1,5 @@
-//! Finds the runs of a series or a night for `retest`. Its journal says what each run has found, so a run whose folder
-//! was deleted still counts.
+//! Finds the runs of a series or a night for `retest`. The journal has the failures of each run, so a run still counts
+//! after its folder was deleted.
 
 use super::journal::{NightJournal, SERIES_PREFIX};
 use super::plan::RunId;

@@ -168,7 +168,7 @@ impl Answer {
             Some(Obstacle::SameFiles)
         } else if members.iter().any(|member| member.is_unconfirmed()) {
             Some(Obstacle::Unconfirmed)
-        } else if let Some(shortfall) = shortfall.filter(|_| lacks_passes) {
+        } else if lacks_passes && let Some(shortfall) = shortfall {
             Some(Obstacle::Shortfall(shortfall))
         } else {
             (without_pass > 0).then_some(Obstacle::NoWholePass(without_pass))

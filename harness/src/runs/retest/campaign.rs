@@ -19,7 +19,7 @@ use std::time::Duration;
 pub(crate) struct Replay {
     /// The folder with the plan.
     pub(crate) played: RunFolder,
-    /// The run whose folder gets the replay.
+    /// The failed run. The replay is stored in its folder.
     pub(crate) failed: RunFolder,
     /// How long clients work, if the replay need not play the whole plan.
     pub(crate) work_limit: Option<Duration>,
@@ -91,7 +91,8 @@ impl Retest {
         original.started += 1;
         original.running += 1;
         original.running_whole += usize::from(work_limit.is_none());
-        let (played, failed) = (original.played.clone(), original.failed.clone());
+        let played = original.played.clone();
+        let failed = original.failed.clone();
         Some(Replay { played, failed, work_limit, fails_fast, position })
     }
 

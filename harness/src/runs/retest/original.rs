@@ -1,4 +1,4 @@
-//! A run whose plan is replayed. A replay that has done less than its original says nothing by passing.
+//! The plans that a retest replays. A replay does not count as a pass if it has done less work than its original.
 
 use super::scope::FailedRun;
 use faults::class_name;

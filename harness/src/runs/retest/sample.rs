@@ -178,7 +178,9 @@ impl Sample {
             outcome = TrialOutcome::Untested;
         }
 
-        if let Some(rate) = member.reduced.as_mut().filter(|_| self.counts.is_of_old_code) {
+        if self.counts.is_of_old_code
+            && let Some(rate) = &mut member.reduced
+        {
             *rate = *rate + FailureRate::of([outcome == TrialOutcome::Failed].into_iter());
         }
         // An edit may have delayed the failure, so later replays must come beyond this one too.

@@ -79,8 +79,8 @@ impl Scope {
 
     /// Returns the scope for copies of the old code. `version` gives the version of each run that has a copy.
     ///
-    /// A copy may lead to the new code, through a path that no hash covers. So it counts as a code of its own, whose
-    /// runs say something about a failure only once the copy has had it.
+    /// A copy may lead to the new code, through a path that no hash covers. So the copy gets a version of its own.
+    /// Its runs count for a failure only once the copy has had that failure.
     pub(crate) fn of_old_code(
         &self,
         mut version: impl FnMut(&FailedRun) -> Option<String>,

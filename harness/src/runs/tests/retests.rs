@@ -89,7 +89,8 @@ fn is_still_there(
     seeds: &[u64],
     laboratory: &mut Laboratory,
 ) -> bool {
-    let (code, edited) = (combination.code(), combination.edited_code());
+    let code = combination.code();
+    let edited = combination.edited_code();
     if edited.delayed.is_some() {
         let mut has_failure = |code: &Code, seed| {
             failure.among(&laboratory.run(code, seed).run.verdict().failures).is_some()
