@@ -227,10 +227,13 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
     // etcd itself panics if a client's status request meets the removal (etcd#21966). Nothing else may go wrong.
     let verdict = place.latest("verdict.json");
     let failures = verdict["failures"].as_array().cloned().unwrap_or_default();
-    let is_of_etcd =
-        |failure: &Value| failure["title"].as_str().unwrap().contains("failed to find local ID");
-    assert!(failures.iter().all(is_of_etcd), "{verdict:#}");
-    assert_eq!(left.code, i32::from(!failures.is_empty()), "{verdict:#}");
+    // The panic is only a doubt if the removed member has stopped in good order before the panic could end it.
+    let doubts = verdict["doubts"].as_array().cloned().unwrap_or_default();
+    for problem in failures.iter().chain(&doubts) {
+        assert!(problem.to_string().contains("failed to find local ID"), "{verdict:#}");
+    }
+    let is_clean = failures.is_empty() && doubts.is_empty();
+    assert_eq!(left.code == 0, is_clean, "{verdict:#}");
 
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains(", incarnation 2 votes as of entry "), "{receipts}");

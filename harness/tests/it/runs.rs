@@ -191,7 +191,7 @@ fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
 fn a_follower_that_holds_something_else_is_found_without_asking_it() {
     let place = Place::new();
     let schedule = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/schedules/follower-down.toml");
-    let words = "--bug snapshot-drops-sessions --nodes 3 --min-time 8s --seed 4 --schedule";
+    let words = "--bug snapshot-drops-sessions --nodes 3 --snapshot-every 10 --min-time 8s --seed 4 --schedule";
     assert_eq!(place.run(&format!("{words} {schedule}")), 1);
 
     let verdict = place.verdict();
