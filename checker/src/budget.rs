@@ -7,7 +7,7 @@
 //! `harness check` limits only time and memory, not steps.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Limits on the steps and the memory of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,22 +71,22 @@ pub struct Budget<'a> {
     halted: Option<Halt>,
     stop: &'a (dyn Fn() -> bool + Sync),
     pool: Arc<MemoryPool>,
-    /// Set when another key is proven illegal.
-    violated: Option<&'a AtomicBool>,
     /// Bytes reserved by `reserve` and `with_reserved`, in addition to those passed to `hold`.
     reserved: u64,
     held: u64,
 }
 
 const STEPS_BETWEEN_CHECKS: u64 = 1_024;
-/// The step limit for the remaining keys once one key is proven illegal. It amounts to well under a
-/// second.
-const STEPS_AFTER_VIOLATION: u64 = 5_000_000;
 
 impl<'a> Budget<'a> {
     /// Creates a budget with its own memory pool.
     pub(crate) fn new(limits: Limits, stop: &'a (dyn Fn() -> bool + Sync)) -> Self {
         Self::with_pool(limits, stop, &Arc::default())
+    }
+
+    /// Creates a budget for work that takes linear time and must not fail.
+    pub(crate) fn unlimited() -> Self {
+        Self::new(Limits { steps: u64::MAX, bytes: u64::MAX }, &|| false)
     }
 
     /// Returns the number of steps taken so far.
@@ -108,17 +108,9 @@ impl<'a> Budget<'a> {
             halted: None,
             stop,
             pool,
-            violated: None,
             reserved: 0,
             held: 0,
         }
-    }
-
-    /// Makes the budget end early once `violated` is true, which means that another key is proven
-    /// illegal.
-    pub(crate) fn halt_after_violation(mut self, violated: &'a AtomicBool) -> Self {
-        self.violated = Some(violated);
-        self
     }
 
     /// Charges `steps` to the budget. One step is a bounded amount of work, such as visiting a call
@@ -147,11 +139,6 @@ impl<'a> Budget<'a> {
                 self.halted = Some(Halt::Steps);
             } else if (self.stop)() {
                 self.halted = Some(Halt::Stopped);
-            } else if self.spent > STEPS_AFTER_VIOLATION
-                && self.violated.is_some_and(|violated| violated.load(Ordering::Relaxed))
-            {
-                // Another key is illegal, so the verdict no longer depends on this key.
-                self.halted = Some(Halt::Violated);
             } else {
                 self.steps_until_check = STEPS_BETWEEN_CHECKS;
             }

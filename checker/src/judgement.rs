@@ -64,6 +64,14 @@ pub struct UnknownKey {
     pub reached: String,
 }
 
+impl UnknownKey {
+    /// Describes a key that is undecided because of a bug in the checker or the spec.
+    pub(crate) fn after_bug(key: Option<String>, reason: String) -> Self {
+        let reached = "progress is unknown".to_owned();
+        Self { key, reason, halt: None, declined: None, explored: 0, reached }
+    }
+}
+
 /// A proof that no order of the operations on one key is legal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Violation {
@@ -80,6 +88,8 @@ pub struct Violation {
     /// Whether the counterexample is minimal: removing any operation would invalidate the proof. If
     /// false, the counterexample is still a proof, but a smaller one may exist.
     pub exact: bool,
+    /// Whether the second search, which confirms a counterexample, reached its step limit first.
+    pub is_unconfirmed: bool,
     /// A longest legal order of some of the `operations`.
     pub steps: Vec<Step>,
     /// The operations that could follow `steps` in real time, each with the reason why the spec
@@ -155,9 +165,10 @@ impl CheckResult {
     pub(crate) fn conclude(&mut self) {
         self.unknown.sort_by(|a, b| a.key.cmp(&b.key));
         self.orders.sort_by(|a, b| a.key.cmp(&b.key));
-        // The smallest counterexample comes first.
-        self.violations
-            .sort_by_key(|violation| (violation.operations.len(), violation.operations.clone()));
+        // The smallest confirmed counterexample comes first.
+        self.violations.sort_by_key(|violation| {
+            (violation.is_unconfirmed, violation.operations.len(), violation.operations.clone())
+        });
         if !self.violations.is_empty() {
             self.ruling = Verdict::Invalid;
         } else if !self.unknown.is_empty() {

@@ -70,8 +70,8 @@
 //! on a few threads, the hardest first. Each key is decided by the fastest algorithm that supports
 //! its calls, and the judgement counts the keys that each algorithm decided:
 //!
-//! - An algorithm for the data type ([`Spec::specialised`]): queues, counters, locks, sets, lists
-//!   and strings. These take nearly linear time if the inserted values are distinct.
+//! - An algorithm for the data type ([`Spec::specialised`]): queues, stacks, counters, locks, sets,
+//!   lists and strings. These take nearly linear time if the inserted values are distinct.
 //! - An algorithm for register-like data types (`zones` and `blocks`), which also takes nearly
 //!   linear time. It must be able to match each call to the write that it observed, and supports
 //!   compare-and-set, delete and failed comparisons.
@@ -89,9 +89,6 @@
 //!
 //! For a valid key, [`Options::certify`] requests a *certificate*: an [`Order`] that anybody can
 //! replay on the sequential object.
-//!
-//! [`online::Checker`] checks a history while it is being recorded. It reports a violation as soon
-//! as there is one, and keeps only the operations that may still matter.
 //!
 //! # Weaker models
 //!
@@ -171,19 +168,20 @@
 //! - If the operations of a [`Violation`] are checked again as a history of their own, that history
 //!   is invalid too.
 //! - The check is deterministic, with one exception: if several threads check an invalid history,
-//!   the progress on the hard keys depends on the timing of the threads. So does the key at which
-//!   [`check`] stops.
+//!   it depends on their timing which of the hard keys are decided.
 //!
 //! # What this crate does not do
 //!
-//! No I/O, no clock, no randomness, no async: the caller enforces time limits through `stop`. The
-//! crate knows nothing about files or workloads. It does not verify a spec, and trusts what
-//! [`Spec::shape`] returns. However, a second search that ignores the shapes confirms each
-//! counterexample before it is reported. [`check`] builds and confirms its counterexample only when
-//! the [`Report`] is printed.
+//! No I/O, no randomness, no async. Only [`check_within`] reads a clock; elsewhere the caller
+//! enforces time limits through `stop`. The crate knows nothing about files or workloads. It does
+//! not verify a spec, and trusts what [`Spec::shape`] returns. However, a second search that ignores
+//! the shapes confirms each counterexample, or else [`Violation::is_unconfirmed`] is set. [`check`]
+//! builds and confirms its counterexample only when the [`Report`] is printed.
 
+mod across_keys;
 mod budget;
 mod contract;
+mod decisions;
 mod explain;
 mod fast;
 mod hash;
@@ -191,7 +189,6 @@ mod judgement;
 mod key;
 mod library;
 mod linearizable;
-pub mod online;
 mod options;
 mod problem;
 mod proof;
@@ -204,16 +201,19 @@ mod sort;
 pub mod specs;
 #[cfg(test)]
 mod tests;
+mod threads;
 pub mod timeline;
 pub mod transactions;
 
+pub use across_keys::linearizable_across_keys;
 pub use budget::{Budget, Halt, Limits};
 pub use contract::{Answer, Call, Excerpt, Finding, Postcondition, Precondition, Shape, Spec};
 pub use judgement::{
     Blocked, CheckResult, Configuration, Earlier, Order, Step, UnknownKey, Verdict, Violation,
 };
-pub use key::coarse::{Span, refine_times, touching_successors};
-pub use library::{OpenCall, Operation, Recorder, Report, StateMachine, check};
+pub use library::{
+    OpenCall, Operation, Recorder, Report, StateMachine, calls, check, check_within,
+};
 pub use linearizable::{KeyCalls, Part, linearizable, linearizable_keys, linearizable_parts};
 pub use options::{Coordinates, Options};
 pub use sequential::SequentialSpec;

@@ -12,34 +12,16 @@ use crate::explain::explain;
 use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key::{DynCalls, KeyHistory};
 use crate::problem::Problem;
+use crate::route::{SEARCH, short_search_steps};
 use crate::search::{MOST_CONFIRMED, Rules, SearchOutcome, search};
-use crate::shrink::{Counterexample, Start, search_up_to, shrink};
+use crate::shrink::{Counterexample, Start, guess_counterexample, search_up_to, shrink};
 use crate::{Finding, Options, UnknownKey, Violation};
-
-/// The name of the search in reports.
-pub(crate) const SEARCH: &str = "search";
-
-/// The result for one key.
-pub(crate) enum Decision {
-    Valid {
-        by: &'static str,
-        /// The indexes of the invocations, if a certificate was requested.
-        order: Option<Vec<u64>>,
-    },
-    Invalid {
-        by: &'static str,
-        violation: Box<Violation>,
-    },
-    /// The key is illegal, and [`KeyHistory::wants_proof`] is false.
-    Unproven,
-    Unknown(UnknownKey),
-}
 
 /// The maximum size of a counterexample for which the confirming search runs at all. On larger ones
 /// it would make little progress.
 const MOST_RECHECKED: usize = 20_000;
 /// The step limit for the confirming search. It amounts to a fraction of a second.
-const CONFIRMING_STEPS: u64 = 5_000_000;
+pub(crate) const CONFIRMING_STEPS: u64 = 5_000_000;
 /// The maximum number of calls in a history that is searched for an earlier conflict.
 const SEARCH_UP_TO_CALLS: usize = 2_000;
 /// The maximum number of searches for an earlier conflict.
@@ -49,102 +31,86 @@ const MOST_CUTS: usize = 24;
 /// one.
 const MOST_READABLE: usize = 10;
 
-/// The name of the algorithm that found a conflict, and the calls of the conflict.
-pub(crate) type Conflict = (&'static str, Vec<u32>);
+/// What an algorithm knows about a key that it has found illegal.
+pub(crate) struct Conflict {
+    /// The name of the algorithm.
+    pub(crate) by: &'static str,
+    pub(crate) evidence: Evidence,
+    /// The steps that the decision took.
+    pub(crate) spent: u64,
+}
 
-/// Replaces `conflict` with the earliest conflict, by repeatedly checking the prefix before its
-/// last answer. `before` checks the history up to a timestamp. Returns whether the result is known
-/// to be the earliest.
-fn find_earliest_conflict(
-    history: &KeyHistory<'_>,
-    conflict: &mut Conflict,
-    mut before: impl FnMut(u64) -> Option<Finding>,
-) -> bool {
-    for _ in 0..MOST_CUTS {
-        let (_, calls) = &*conflict;
-        let Some(horizon) = history.last_end(calls).checked_sub(1) else { return true };
-        match before(horizon) {
-            Some(Finding::Legal { .. }) => return true,
-            Some(Finding::Illegal { by, calls: earlier })
-                if history.last_end(&earlier) <= horizon =>
-            {
-                *conflict = (by, earlier);
-            }
-            Some(Finding::Illegal { .. } | Finding::Declined(_)) | None => return false,
+/// The calls that an algorithm blames, by their places.
+pub(crate) enum Evidence {
+    /// The calls in conflict, with their dependencies.
+    Specialised(Vec<u32>),
+    /// The calls in conflict, and the call at which a short search was blocked before.
+    Register { policy: AmbiguityPolicy, calls: Vec<u32>, stuck: Option<u32> },
+    /// The blocked call at the farthest point of the search.
+    Searched(Option<u32>),
+    /// A counterexample near the point at which a search was blocked.
+    Shrunk(Counterexample),
+}
+
+impl Conflict {
+    /// Estimates the number of calls in the counterexample.
+    pub(crate) fn size(&self) -> usize {
+        match &self.evidence {
+            Evidence::Specialised(calls)
+            | Evidence::Register { calls, .. }
+            | Evidence::Shrunk(Counterexample { calls, .. }) => calls.len(),
+            // The counterexample may need every call before the blocked one.
+            Evidence::Searched(stuck) => stuck.map_or(usize::MAX, |place| place as usize + 1),
         }
     }
-    false
 }
 
-/// Searches the history before the timestamp `end` with a small step limit. This is needed for
-/// histories with coarse clocks, because the fast algorithms cannot always prove them legal.
-fn search_before(history: &mut KeyHistory<'_>, end: u64, budget: &mut Budget<'_>) -> SearchOutcome {
-    let Some(horizon) = end.checked_sub(1) else { return SearchOutcome::Legal(Vec::new()) };
-    budget.at_most(CONFIRMING_STEPS, |budget| match history.compute_open_effects(budget) {
-        Ok(()) => search_up_to(history, horizon, budget),
-        Err(halt) => SearchOutcome::Halted(halt),
-    })
+/// A counterexample with its explanation.
+pub(crate) struct Proof {
+    pub(crate) violation: Violation,
+    /// The earliest time up to which the history is illegal, if that is known.
+    pub(crate) horizon: Option<u64>,
 }
 
-/// Builds a counterexample from a conflict that a specialised algorithm found. Such a conflict
-/// already includes its dependencies.
-pub(crate) fn from_specialised(
+/// Builds, confirms and explains the counterexample of a conflict. `confirming_steps` limits the
+/// second search, and the search for the explanation.
+///
+/// # Errors
+/// The key is unknown if the second search finds the counterexample legal.
+pub(crate) fn prove(
     history: &mut KeyHistory<'_>,
-    mut conflict: Conflict,
+    conflict: Conflict,
+    confirming_steps: u64,
     options: &Options<'_>,
-    budget: &mut Budget<'_>,
-) -> Decision {
-    if !history.wants_proof {
-        return Decision::Unproven;
-    }
-
-    let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
-        let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
-        // Only the verdict on the prefix matters, not its legal order.
-        let certify = false;
-        history.calls.subset(&started, horizon).specialised(certify, budget).ok()
-    });
-
-    let (by, places) = conflict;
-    let key = history.key.clone();
-    if let Some(excerpt) = excerpt(&*history.calls, &places) {
-        let exact = true;
-        return confirm_all(KeyHistory::new(key, excerpt), by, exact, options);
-    }
-
-    // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
-    if exact && history.has_touching_calls() && history.compute_effects(budget).is_ok() {
-        let end = history.last_end(&places);
-        match search_before(history, end, budget) {
-            SearchOutcome::Legal(_) => {}
-            SearchOutcome::Illegal => return from_search(history, None, None, options, budget),
-            SearchOutcome::Halted(_) => exact = false,
+) -> Result<Proof, UnknownKey> {
+    let Conflict { by, evidence, spent } = conflict;
+    let budget = Budget::new(options.limits, options.stop);
+    let mut prover = Prover { by, spent, confirming_steps, options, budget };
+    match evidence {
+        Evidence::Specialised(calls) => prover.prove_specialised(history, calls),
+        Evidence::Register { policy, calls, stuck } => {
+            compute_all_effects(history);
+            let near = stuck.and_then(|stuck| prover.guess(history, stuck));
+            let counterexample =
+                near.unwrap_or_else(|| prover.shrink_register(history, policy, calls));
+            prover.confirm(history, &counterexample)
+        }
+        Evidence::Searched(stuck) => {
+            compute_all_effects(history);
+            prover.confirm(history, &prover.shrink(history, Start::Searched(stuck)))
+        }
+        Evidence::Shrunk(counterexample) => {
+            compute_all_effects(history);
+            prover.confirm(history, &counterexample)
         }
     }
-
-    confirm_all(KeyHistory::new(key, history.calls.subset(&places, u64::MAX)), by, exact, options)
 }
 
-/// Confirms a counterexample that consists of all calls of `conflict`.
-fn confirm_all(
-    mut conflict: KeyHistory<'_>,
-    by: &'static str,
-    exact: bool,
-    options: &Options<'_>,
-) -> Decision {
-    // The conflict is small. It gets a new budget, so that the violation is reported even if a
-    // limit was reached.
-    let budget = &mut Budget::new(Limits { steps: u64::MAX, ..options.limits }, &|| false);
-    let counterexample = Counterexample { calls: conflict.places(), exact };
-    let certify = false;
-    // A conflict that is too large for a search is checked again by the algorithm that found it.
-    if conflict.calls.len() > MOST_CONFIRMED
-        && !matches!(conflict.calls.specialised(certify, budget), Ok(Finding::Illegal { .. }))
-    {
-        return disagreement(&conflict, by, &counterexample, "the same algorithm", 0);
-    }
-    conflict.compute_effects(budget).expect("the budget has no step limit");
-    confirm(&mut conflict, by, &counterexample, options)
+/// Prepares a history for searches of its prefixes, in which some calls lack their answers.
+pub(crate) fn compute_all_effects(history: &mut KeyHistory<'_>) {
+    let budget = &mut Budget::unlimited();
+    history.compute_effects(budget).expect("the budget has no limit");
+    history.compute_open_effects(budget).expect("the budget has no limit");
 }
 
 /// Returns a shorter counterexample that starts in a later state, if this one has too many calls to
@@ -157,121 +123,189 @@ fn excerpt<'a>(calls: &'a dyn DynCalls, proof: &[u32]) -> Option<Box<dyn DynCall
     calls.excerpt(proof).filter(|excerpt| calls.earlier() > 0 || excerpt.len() < proof.len())
 }
 
-/// Builds a counterexample from a conflict that the register algorithm found with the given `policy`.
-pub(crate) fn from_register_algorithm(
-    policy: AmbiguityPolicy,
-    history: &mut KeyHistory<'_>,
-    mut conflict: Conflict,
-    options: &Options<'_>,
-    budget: &mut Budget<'_>,
-) -> Decision {
-    // Cutting the history leaves calls unanswered, so their effects must be known.
-    let can_cut = history.compute_open_effects(budget).is_ok();
-    let earliest = can_cut
-        && find_earliest_conflict(history, &mut conflict, |horizon| {
+/// The state of one proof.
+struct Prover<'a> {
+    /// The algorithm that found the earliest conflict so far.
+    by: &'static str,
+    /// The steps that the decision took.
+    spent: u64,
+    confirming_steps: u64,
+    options: &'a Options<'a>,
+    /// The budget for finding an earlier conflict. Shrinking and confirming have their own.
+    budget: Budget<'a>,
+}
+
+impl Prover<'_> {
+    /// Replaces `calls` with the earliest conflict, by repeatedly checking the prefix before its
+    /// last answer. `before` checks the history up to a timestamp. Returns whether the result is
+    /// known to be the earliest.
+    fn find_earliest_conflict(
+        &mut self,
+        history: &KeyHistory<'_>,
+        calls: &mut Vec<u32>,
+        before: &dyn Fn(u64, &mut Budget<'_>) -> Option<Finding>,
+    ) -> bool {
+        for _ in 0..MOST_CUTS {
+            let Some(horizon) = history.last_end(calls).checked_sub(1) else { return true };
+            match before(horizon, &mut self.budget) {
+                Some(Finding::Legal { .. }) => return true,
+                Some(Finding::Illegal { by, calls: earlier })
+                    if history.last_end(&earlier) <= horizon =>
+                {
+                    self.by = by;
+                    *calls = earlier;
+                }
+                Some(Finding::Illegal { .. } | Finding::Declined(_)) | None => return false,
+            }
+        }
+        false
+    }
+
+    /// Searches the history before the timestamp `end` with a small step limit. The fast algorithms
+    /// treat touching calls as concurrent, so they may have missed a conflict there.
+    fn search_before(&mut self, history: &KeyHistory<'_>, end: u64) -> SearchOutcome {
+        let Some(horizon) = end.checked_sub(1) else { return SearchOutcome::Legal(Vec::new()) };
+        self.budget.at_most(CONFIRMING_STEPS, |budget| search_up_to(history, horizon, budget))
+    }
+
+    fn shrink(&self, history: &KeyHistory<'_>, start: Start) -> Counterexample {
+        shrink(history, start, self.spent + self.budget.spent(), self.options)
+    }
+
+    /// Proves the conflict of a specialised algorithm, which needs no shrinking.
+    fn prove_specialised(
+        &mut self,
+        history: &mut KeyHistory<'_>,
+        mut calls: Vec<u32>,
+    ) -> Result<Proof, UnknownKey> {
+        let is_earliest = self.find_earliest_conflict(history, &mut calls, &|horizon, budget| {
+            let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
+            // Only the verdict on the prefix matters, not its legal order.
+            let certify = false;
+            history.calls.subset(&started, horizon).specialised(certify, budget).ok()
+        });
+        let end = history.last_end(&calls);
+        let mut horizon = is_earliest.then_some(end);
+
+        if let Some(excerpt) = excerpt(&*history.calls, &calls) {
+            let exact = true;
+            return self.confirm_all(KeyHistory::new(history.key.clone(), excerpt), exact, horizon);
+        }
+
+        if is_earliest && history.has_touching_calls() {
+            compute_all_effects(history);
+            match self.search_before(history, end) {
+                SearchOutcome::Legal(_) => {}
+                SearchOutcome::Illegal => {
+                    self.by = SEARCH;
+                    return self.confirm(history, &self.shrink(history, Start::Searched(None)));
+                }
+                SearchOutcome::Halted(_) => horizon = None,
+            }
+        }
+
+        let conflict = KeyHistory::new(history.key.clone(), history.calls.subset(&calls, u64::MAX));
+        self.confirm_all(conflict, horizon.is_some(), horizon)
+    }
+
+    /// Confirms a counterexample that consists of all calls of `conflict`.
+    fn confirm_all(
+        &self,
+        mut conflict: KeyHistory<'_>,
+        exact: bool,
+        horizon: Option<u64>,
+    ) -> Result<Proof, UnknownKey> {
+        let counterexample = Counterexample { calls: conflict.places(), exact, horizon };
+        // A conflict that is too large for a search is checked again by the algorithm that found it.
+        if conflict.calls.len() > MOST_CONFIRMED {
+            let certify = false;
+            let found = conflict.calls.specialised(certify, &mut Budget::unlimited());
+            if !matches!(found, Ok(Finding::Illegal { .. })) {
+                return Err(self.disagreement(&conflict, &counterexample, "the same algorithm"));
+            }
+        }
+        compute_all_effects(&mut conflict);
+        self.confirm(&conflict, &counterexample)
+    }
+
+    /// Looks for a short counterexample near the call at which a search was blocked. With repeated
+    /// values, finding the earliest conflict would need several full searches.
+    fn guess(&mut self, history: &KeyHistory<'_>, stuck: u32) -> Option<Counterexample> {
+        let options = self.options;
+        let found = self.budget.at_most(short_search_steps(history), |budget| {
+            guess_counterexample(history, stuck, budget, options)
+        });
+        found.filter(|found| found.calls.len() <= MOST_CONFIRMED)
+    }
+
+    /// Builds a counterexample from a conflict that the register algorithm found with `policy`.
+    fn shrink_register(
+        &mut self,
+        history: &KeyHistory<'_>,
+        policy: AmbiguityPolicy,
+        mut calls: Vec<u32>,
+    ) -> Counterexample {
+        let mut earliest = self.find_earliest_conflict(history, &mut calls, &|horizon, budget| {
             let certify = false;
             blocks::decide_with(policy, history, horizon, certify, budget).ok()
         });
+        let horizon = history.last_end(&calls);
 
-    let (by, conflicting) = conflict;
-    let end = history.last_end(&conflicting);
-    // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
-    let earlier_search = if earliest && history.has_touching_calls() {
-        Some(search_before(history, end, budget))
-    } else {
-        None
-    };
-
-    let start = match earlier_search {
-        Some(SearchOutcome::Illegal) => Start::Searched(None),
-        Some(SearchOutcome::Halted(_)) => {
-            Start::Conflict { conflicting, horizon: end, earliest: false }
-        }
-        None if !can_cut => Start::Conflict { conflicting, horizon: u64::MAX, earliest: false },
         // If the algorithm declined, the search can still decide the history before the conflict.
-        None if !earliest && history.calls.len() <= SEARCH_UP_TO_CALLS => Start::Searched(None),
-        Some(SearchOutcome::Legal(_)) | None => {
-            Start::Conflict { conflicting, horizon: end, earliest }
+        let has_declined = !earliest && self.budget.spend(0).is_ok();
+        if has_declined && history.calls.len() <= SEARCH_UP_TO_CALLS {
+            return self.shrink(history, Start::Searched(None));
         }
-    };
 
-    let counterexample = shrink(history, start, budget.spent(), options);
-    confirm(history, by, &counterexample, options)
-}
-
-/// Builds a counterexample for a key that the search proved illegal. `stuck` is the blocked call at
-/// the farthest point of the search. `found` is a counterexample guessed during the search, if any.
-pub(crate) fn from_search(
-    history: &mut KeyHistory<'_>,
-    stuck: Option<u32>,
-    found: Option<Counterexample>,
-    options: &Options<'_>,
-    budget: &mut Budget<'_>,
-) -> Decision {
-    if !history.wants_proof {
-        return Decision::Unproven;
-    }
-    let counterexample = found.unwrap_or_else(|| {
-        let start = match history.compute_open_effects(budget) {
-            Ok(()) => Start::Searched(stuck),
-            Err(_) => Start::Whole,
-        };
-        shrink(history, start, budget.spent(), options)
-    });
-    confirm(history, SEARCH, &counterexample, options)
-}
-
-/// Confirms a counterexample with a second search before it is reported. This search ignores
-/// `Spec::shape` and the rules that depend on it, so a bug there cannot cause a false alarm. The
-/// search is short, so it ignores the caller's `stop`. If it runs out of steps, the counterexample
-/// is reported unconfirmed.
-pub(crate) fn confirm(
-    history: &mut KeyHistory<'_>,
-    by: &'static str,
-    counterexample: &Counterexample,
-    options: &Options<'_>,
-) -> Decision {
-    let limits = Limits { steps: CONFIRMING_STEPS, ..options.limits };
-    let mut budget = Budget::new(limits, &|| false);
-    if counterexample.calls.len() <= MOST_RECHECKED {
-        let problem = Problem::without_shapes(history, &counterexample.calls);
-        let (found, progress) = search(history, &problem, Rules::ALL, &mut budget);
-        if let SearchOutcome::Legal(_) = found {
-            return disagreement(
-                history,
-                by,
-                counterexample,
-                "a search without shapes",
-                progress.explored,
-            );
+        if earliest && history.has_touching_calls() {
+            match self.search_before(history, horizon) {
+                SearchOutcome::Legal(_) => {}
+                SearchOutcome::Illegal => return self.shrink(history, Start::Searched(None)),
+                SearchOutcome::Halted(_) => earliest = false,
+            }
         }
+        self.shrink(history, Start::Conflict { conflicting: calls, horizon, earliest })
     }
 
-    // The explanation cuts the history, so the effects of unanswered calls are needed.
-    let known = history
-        .compute_open_effects(&mut Budget::new(Limits { steps: u64::MAX, ..limits }, &|| false));
-    debug_assert!(known.is_ok(), "a budget without end has an end");
-    Decision::Invalid { by, violation: Box::new(explain(history, by, counterexample, options)) }
-}
+    /// Confirms a counterexample with a second search, and explains it. This search ignores
+    /// `Spec::shape` and the rules that depend on it, so a bug there cannot cause a false alarm. The
+    /// search is short, so it ignores the caller's `stop`.
+    fn confirm(
+        &self,
+        history: &KeyHistory<'_>,
+        counterexample: &Counterexample,
+    ) -> Result<Proof, UnknownKey> {
+        let limits = Limits { steps: self.confirming_steps, ..self.options.limits };
+        let mut is_confirmed = false;
+        if counterexample.calls.len() <= MOST_RECHECKED {
+            let problem = Problem::without_shapes(history, &counterexample.calls);
+            let budget = &mut Budget::new(limits, &|| false);
+            let (found, _) = search(history, &problem, Rules::ALL, budget);
+            if let SearchOutcome::Legal(_) = found {
+                return Err(self.disagreement(history, counterexample, "a search without shapes"));
+            }
+            is_confirmed = found == SearchOutcome::Illegal;
+        }
 
-/// Returns an unknown verdict for a key on which the algorithm and the confirming check disagree.
-fn disagreement(
-    history: &KeyHistory<'_>,
-    by: &'static str,
-    counterexample: &Counterexample,
-    other: &str,
-    explored: u64,
-) -> Decision {
-    Decision::Unknown(UnknownKey {
-        key: history.key.clone(),
-        reason: format!(
-            "{by} found {} of its operations illegal, but {other} disagrees: this is a bug in the \
+        let explained =
+            explain(history, self.by, counterexample, &Options { limits, ..*self.options });
+        let violation = Violation { is_unconfirmed: !is_confirmed, ..explained };
+        Ok(Proof { violation, horizon: counterexample.horizon })
+    }
+
+    /// Describes a key on which the algorithm and the confirming check disagree.
+    fn disagreement(
+        &self,
+        history: &KeyHistory<'_>,
+        counterexample: &Counterexample,
+        other: &str,
+    ) -> UnknownKey {
+        let reason = format!(
+            "{} found {} of its operations illegal, but {other} disagrees: this is a bug in the \
              checker or the spec",
+            self.by,
             counterexample.calls.len()
-        ),
-        halt: None,
-        declined: None,
-        explored,
-        reached: "all of it".to_owned(),
-    })
+        );
+        UnknownKey::after_bug(history.key.clone(), reason)
+    }
 }

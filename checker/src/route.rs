@@ -11,7 +11,7 @@ use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key::KeyHistory;
 use crate::key::coarse::{CoarseTimes, lower_extreme_times};
 use crate::problem::Problem;
-use crate::proof::{self, Decision, SEARCH};
+use crate::proof::{Conflict, Evidence};
 use crate::search::{MOST_CONFIRMED, Progress, Rules, SearchOutcome, search};
 use crate::shrink::{self, Counterexample};
 use crate::{Finding, Options, UnknownKey};
@@ -19,7 +19,21 @@ use crate::{Finding, Options, UnknownKey};
 /// The reason that is reported if the fast algorithms cannot decide a history with a coarse clock.
 const NO_ORDER_BY_PROCESS: &str = "operations of one process have equal timestamps, and no order was found that respects process order";
 
-/// Decides one key. If a limit ends the attempt, the caller can try again with the same calls.
+/// The name of the search in reports.
+pub(crate) const SEARCH: &str = "search";
+
+/// The verdict on one key.
+pub(crate) enum Decision {
+    Valid {
+        by: &'static str,
+        /// The indexes of the invocations, if a certificate was requested.
+        order: Option<Vec<u64>>,
+    },
+    Illegal(Conflict),
+    Unknown(UnknownKey),
+}
+
+/// Decides one key, and builds no proof. If a limit ends the attempt, the caller can try again with the same calls.
 pub(crate) fn decide(
     history: &mut KeyHistory<'_>,
     options: &Options<'_>,
@@ -66,7 +80,7 @@ fn try_algorithms(
         Finding::Declined(why) => attempts.declined = Some(why),
         Finding::Legal { by, order } => return Ok(legal(history, by, &order, options)),
         Finding::Illegal { by, calls } => {
-            return Ok(proof::from_specialised(history, (by, calls), options, budget));
+            return Ok(illegal(by, Evidence::Specialised(calls), budget));
         }
     }
 
@@ -91,7 +105,7 @@ fn try_algorithms(
     match found {
         SearchOutcome::Legal(order) => return Ok(legal(history, SEARCH, &order, options)),
         SearchOutcome::Illegal if coarse.is_none() => {
-            return Ok(proof::from_search(history, progress.stuck, None, options, budget));
+            return Ok(illegal(SEARCH, Evidence::Searched(progress.stuck), budget));
         }
         SearchOutcome::Halted(halt) if halt != Halt::Steps => return Err(halt),
         SearchOutcome::Illegal | SearchOutcome::Halted(_) => {}
@@ -109,7 +123,9 @@ fn try_algorithms(
     match found {
         SearchOutcome::Legal(order) => Ok(legal(history, SEARCH, &order, options)),
         SearchOutcome::Illegal => {
-            Ok(proof::from_search(history, progress.stuck, counterexample, options, budget))
+            let evidence =
+                counterexample.map_or(Evidence::Searched(progress.stuck), Evidence::Shrunk);
+            Ok(illegal(SEARCH, evidence, budget))
         }
         SearchOutcome::Halted(halt) => Err(halt),
     }
@@ -158,34 +174,9 @@ fn try_registers(
         Finding::Legal { by, order } => Some(legal(history, by, &order, options)),
         Finding::Illegal { by, calls } => {
             let stuck = attempts.progress.stuck;
-            Some(prove_conflict(history, policy, (by, calls), stuck, options, budget))
+            Some(illegal(by, Evidence::Register { policy, calls, stuck }, budget))
         }
     })
-}
-
-/// Builds a counterexample from a conflict that the register algorithm found. If a short search was
-/// blocked at the call `stuck`, the calls around it are tried first: with repeated values, finding
-/// the earliest conflict would need several full searches.
-fn prove_conflict(
-    history: &mut KeyHistory<'_>,
-    policy: AmbiguityPolicy,
-    conflict: proof::Conflict,
-    stuck: Option<u32>,
-    options: &Options<'_>,
-    budget: &mut Budget<'_>,
-) -> Decision {
-    if !history.wants_proof {
-        return Decision::Unproven;
-    }
-    let short_limit = short_search_steps(history);
-    let (by, _) = conflict;
-    let near = stuck.and_then(|stuck| {
-        guess_counterexample(history, stuck, short_limit, options, budget).ok().flatten()
-    });
-    match near.filter(|found| found.calls.len() <= MOST_CONFIRMED) {
-        Some(found) => proof::confirm(history, by, &found, options),
-        None => proof::from_register_algorithm(policy, history, conflict, options, budget),
-    }
 }
 
 /// A fast algorithm. Its second argument says whether a legal order is required.
@@ -229,7 +220,7 @@ const SHORT_SEARCH_STEPS: u64 = 50_000;
 const SHORT_SEARCH_STEPS_PER_CALL: u64 = 20;
 
 /// Returns the step limit of a short search.
-fn short_search_steps(history: &KeyHistory<'_>) -> u64 {
+pub(crate) fn short_search_steps(history: &KeyHistory<'_>) -> u64 {
     SHORT_SEARCH_STEPS + SHORT_SEARCH_STEPS_PER_CALL * history.calls.len() as u64
 }
 
@@ -346,6 +337,10 @@ fn guess_counterexample(
     Ok(budget.at_most(short_limit, |budget| {
         shrink::guess_counterexample(history, stuck, budget, options)
     }))
+}
+
+fn illegal(by: &'static str, evidence: Evidence, budget: &Budget<'_>) -> Decision {
+    Decision::Illegal(Conflict { by, evidence, spent: budget.spent() })
 }
 
 fn legal(

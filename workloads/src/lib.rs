@@ -50,8 +50,8 @@ pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
 pub use analysis::notation::{client_notation, misspelled_mismatches, notation};
 pub use analysis::observations::{unsuccessful_functions, why_nothing_observed};
+pub use analysis::online::{OnlineJudge, online_judge};
 pub use analysis::planting::{PlantedCounts, plant_violations};
-pub use analysis::prefix_judge::online_judge;
 pub use builtin::api;
 pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
 pub use builtin::register::models::{register_model, weaker_register_promise};
@@ -69,7 +69,6 @@ pub use client::store::{
 pub use client::{KvAnswer, KvClient, KvOperation, execute, wrong_answer};
 pub use decode::DecodeError;
 pub(crate) use decode::datum::Datum;
-pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
 #[cfg(unix)]
 pub use external::ModelOutput;

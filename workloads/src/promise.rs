@@ -142,17 +142,7 @@ pub(crate) fn direct_violation(
     operations: Vec<u64>,
     sentences: Vec<String>,
 ) -> Violation {
-    Violation {
-        key: None,
-        operations,
-        earlier: None,
-        by,
-        exact: true,
-        steps: Vec::new(),
-        blocked: Vec::new(),
-        others: Vec::new(),
-        sentences,
-    }
+    Violation { operations, by, exact: true, sentences, ..Violation::default() }
 }
 
 /// Collects answers that no correct system gives, such as `1.5` from a counter.

@@ -35,7 +35,7 @@ const MOST_STEPS: u64 = 1_000_000;
 const MOST_OTHERS: usize = 7;
 /// The maximum number of configurations to explore. A configuration is a set of linearized
 /// operations and the resulting state.
-const MOST_VISITS: usize = 200_000;
+const MOST_VISITS: u64 = 200_000;
 
 /// Finds the longest legal order of some of `calls`. Its states are numbered in `space`.
 pub(crate) fn longest_order(
@@ -45,10 +45,11 @@ pub(crate) fn longest_order(
     options: &Options<'_>,
 ) -> LongestOrder {
     if calls.len() <= ALL_ORDERS_UP_TO {
-        let mut orders = OrderSearch::new(history, space, calls);
+        let most_visits = MOST_VISITS.min(options.limits.steps) as usize;
+        let mut orders = OrderSearch::new(history, space, calls, most_visits);
         // No call is done yet, and state 0 is the initial state.
         orders.extend(0, &mut vec![0], &mut Vec::new());
-        let complete = orders.seen.len() < MOST_VISITS;
+        let complete = orders.seen.len() < most_visits;
         return LongestOrder { complete, ..orders.best };
     }
 
@@ -75,13 +76,19 @@ struct OrderSearch<'a> {
     /// The predecessors of each call, as a bit mask.
     before: Vec<u32>,
     seen: Table<(u32, StateId), ()>,
+    most_visits: usize,
     /// The score of `best`. More answered operations win, and then the shorter order.
     score: (usize, std::cmp::Reverse<usize>),
     best: LongestOrder,
 }
 
 impl<'a> OrderSearch<'a> {
-    fn new(history: &'a KeyHistory<'a>, space: &'a mut dyn StateSpace, calls: &'a [u32]) -> Self {
+    fn new(
+        history: &'a KeyHistory<'a>,
+        space: &'a mut dyn StateSpace,
+        calls: &'a [u32],
+        most_visits: usize,
+    ) -> Self {
         // For each call, the calls that must precede it, as a bit set of indexes into `calls`.
         let before = calls
             .iter()
@@ -97,6 +104,7 @@ impl<'a> OrderSearch<'a> {
             calls,
             before,
             seen: Table::default(),
+            most_visits,
             score: (0, std::cmp::Reverse(usize::MAX)),
             best: LongestOrder::default(),
         }
@@ -125,7 +133,7 @@ impl<'a> OrderSearch<'a> {
     /// which is small.
     fn extend(&mut self, done: u32, states: &mut Vec<StateId>, order: &mut Vec<u32>) {
         let state = states[states.len() - 1];
-        if self.seen.len() >= MOST_VISITS || self.seen.insert((done, state), ()).is_some() {
+        if self.seen.len() >= self.most_visits || self.seen.insert((done, state), ()).is_some() {
             return;
         }
         self.record_if_best(states, order);

@@ -43,6 +43,7 @@ pub(crate) fn explain(
         earlier,
         by,
         exact: counterexample.exact,
+        is_unconfirmed: false,
         steps: Vec::new(),
         blocked: Vec::new(),
         others: Vec::new(),

@@ -28,8 +28,8 @@
 //! texts are appended more than once, and `split` decides most histories in which one text is a
 //! prefix of another.
 //!
-//! If there are writes, and some text repeats or is a prefix of another, `repeated` looks for a
-//! legal order, and `unexplained` looks for a read that is wrong in every order.
+//! If there are writes, and some text repeats or is a prefix of another, `unexplained` looks for a
+//! read that is wrong in every order.
 //!
 //! The time is proportional to the total size of the reads times the logarithm of the number of
 //! texts. The memory is proportional to the number of calls. The algorithm declines strings that
@@ -37,7 +37,6 @@
 
 mod appended;
 mod observed_states;
-pub(crate) mod repeated;
 mod split;
 mod texts;
 pub(crate) mod unexplained;
@@ -95,15 +94,12 @@ pub(crate) fn string(
         }
 
         match budget.at_most(MOST_STEPS_UNEXPLAINED, |budget| unexplained::find(calls, budget)) {
-            Ok(Some(calls)) => return Ok(illegal(NAME, calls)),
+            Ok(Some(calls)) => Ok(illegal(NAME, calls)),
             // Either the limit for this search is reached, or the whole budget is spent. In the
             // second case `budget.spend` reports it.
-            Ok(None) | Err(Halt::Steps) => budget.spend(1)?,
-            Err(halt) => return Err(halt),
+            Ok(None) | Err(Halt::Steps) => budget.spend(1).map(|()| found),
+            Err(halt) => Err(halt),
         }
-
-        let order = repeated::find(calls, budget)?;
-        Ok(order.map_or(found, |order| Finding::Legal { by: NAME, order }))
     })
 }
 

@@ -24,13 +24,13 @@ use crate::{Call, Spec};
 
 /// The start, end and process of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
+pub(crate) struct Span {
     /// The calling process.
-    pub process: u64,
+    pub(crate) process: u64,
     /// When the operation started.
-    pub start: u64,
+    pub(crate) start: u64,
     /// When the operation ended, or `None` if its outcome is unknown.
-    pub end: Option<u64>,
+    pub(crate) end: Option<u64>,
 }
 
 impl Span {
@@ -43,8 +43,7 @@ impl Span {
 /// Returns the touching successor of each operation: the index of the next operation of its
 /// process, or [`u32::MAX`] if the two do not *touch*. Two operations touch if one ended at the
 /// timestamp at which the next started. The spans must be sorted by start.
-#[must_use]
-pub fn touching_successors(spans: impl IntoIterator<Item = Span>) -> Vec<u32> {
+pub(crate) fn touching_successors(spans: impl IntoIterator<Item = Span>) -> Vec<u32> {
     let spans = spans.into_iter();
     let mut last: Table<u64, (u32, Option<u64>)> = Table::default();
     let mut successors = Vec::with_capacity(spans.size_hint().0);
@@ -72,8 +71,7 @@ struct OperationEnd {
 /// Replaces the start and end of each operation by positions in one sequence, so that no two
 /// operations of a process touch. Operations that did not overlap keep their order. The spans must
 /// be sorted by start. `successors` is the result of [`touching_successors`].
-#[must_use]
-pub fn refine_times(
+pub(crate) fn refine_times(
     spans: impl IntoIterator<Item = Span> + Clone,
     successors: &[u32],
 ) -> Vec<(u64, u64)> {

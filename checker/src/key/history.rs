@@ -24,9 +24,6 @@ pub(crate) struct KeyHistory<'a> {
     /// The effect that each call would have if its outcome were unknown. Filled by
     /// [`Self::compute_open_effects`].
     open_effects: Vec<Effect>,
-    /// Whether an illegal key gets a counterexample. Building one may take far longer than the
-    /// verdict.
-    pub(crate) wants_proof: bool,
     operation_numbers: OnceCell<Vec<u32>>,
     has_touching_calls: OnceCell<bool>,
     /// The allocations of the last problem, for reuse.
@@ -44,7 +41,6 @@ impl<'a> KeyHistory<'a> {
             calls,
             effects: Vec::new(),
             open_effects: Vec::new(),
-            wants_proof: true,
             operation_numbers: OnceCell::new(),
             has_touching_calls: OnceCell::new(),
             spare_problem: Cell::default(),

@@ -1,10 +1,13 @@
 //! A spec with one step function, and how it becomes a [`Spec`].
 
-use super::decide::decide_history;
+use super::verdict::{SpecKind, judge};
 use super::{Operation, Report};
+use crate::decisions::{ExplainedPanic, panic_message};
 use crate::{SequentialSpec, Spec};
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
 
 /// A spec: what an object does if it gets one operation at a time.
 ///
@@ -18,6 +21,8 @@ pub trait StateMachine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     type Ret: Clone + PartialEq + Debug + Send + Sync;
 
     /// Performs an operation, and returns the right answer. Must be deterministic.
+    ///
+    /// The check also tries orders that did not happen, so every operation may meet every state.
     fn step(&mut self, op: &Self::Op) -> Self::Ret;
 
     /// Returns the key of an operation, if operations on different keys are independent.
@@ -30,8 +35,12 @@ pub trait StateMachine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     }
 
     /// Implements [`check`](crate::check). It is a method so that a [`Spec`] can replace it.
-    fn check_operations(&self, history: Vec<Operation<Self::Op, Self::Ret>>) -> Report {
-        decide_history(&Stepped(self.clone()), history)
+    fn check_operations(
+        &self,
+        history: Vec<Operation<Self::Op, Self::Ret>>,
+        time_limit: Duration,
+    ) -> Report {
+        judge(&Stepped(self.clone()), SpecKind::StepFunction, history, time_limit)
     }
 }
 
@@ -50,8 +59,9 @@ impl<S: Spec + 'static> StateMachine for S {
     fn check_operations(
         &self,
         history: Vec<Operation<<S as SequentialSpec>::Op, <S as SequentialSpec>::Ret>>,
+        time_limit: Duration,
     ) -> Report {
-        decide_history(self, history)
+        judge(self, SpecKind::Spec, history, time_limit)
     }
 }
 
@@ -64,7 +74,15 @@ impl<M: StateMachine> SequentialSpec for Stepped<M> {
     type Ret = M::Ret;
 
     fn invoke(&mut self, op: &M::Op) -> M::Ret {
-        self.0.step(op)
+        catch_unwind(AssertUnwindSafe(|| self.0.step(op))).unwrap_or_else(|panic| {
+            let reason = format!(
+                "the spec panicked at {op:?} in the state {:?}: {}. The check also tries orders \
+                 that did not happen, so `step` must return an answer in every state",
+                self.0,
+                panic_message(&*panic)
+            );
+            resume_unwind(Box::new(ExplainedPanic(reason)))
+        })
     }
 }
 

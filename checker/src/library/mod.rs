@@ -1,26 +1,39 @@
 //! The checker for ordinary tests: a spec with one step function, a recorder, and [`check`].
 //!
-//! Read `machine` and `recorder` for the input, `decide` for the verdict, and `report` and `proof`
-//! for the output. This folder has no algorithm of its own, and no options.
+//! Read `machine`, `operation` and `recorder` for the input, `verdict` for the decision, and
+//! `report` and `drawing` for the output. This folder has no algorithm of its own.
 
-mod decide;
+mod drawing;
 mod machine;
-mod proof;
+mod operation;
 mod recorder;
 mod report;
 mod text;
+mod verdict;
 
 pub use machine::StateMachine;
-pub use recorder::{OpenCall, Operation, Recorder};
+pub use operation::{Operation, calls};
+pub use recorder::{OpenCall, Recorder};
 pub use report::Report;
+use std::time::Duration;
 
 /// Checks whether a history is linearizable, starting in the state `spec`.
 ///
 /// The check ends at the first key that fails. It uses all cores and the default
-/// [`Limits`](crate::Limits), beyond which the verdict is unknown.
+/// [`Limits`](crate::Limits), beyond which the verdict is unknown. A history without any answer
+/// shows nothing, so its verdict is unknown too.
 pub fn check<S: StateMachine>(
     spec: &S,
     history: impl IntoIterator<Item = Operation<S::Op, S::Ret>>,
 ) -> Report {
-    spec.check_operations(history.into_iter().collect())
+    check_within(spec, history, Duration::MAX)
+}
+
+/// Like [`check`], but the verdict is also unknown if it takes longer than `time_limit`.
+pub fn check_within<S: StateMachine>(
+    spec: &S,
+    history: impl IntoIterator<Item = Operation<S::Op, S::Ret>>,
+    time_limit: Duration,
+) -> Report {
+    spec.check_operations(history.into_iter().collect(), time_limit)
 }

@@ -1,43 +1,16 @@
-//! The operations of a history, and a recorder that collects them from several threads.
+//! Collects the operations of a history from several threads or tasks.
 
+use super::Operation;
 use crate::Answer;
-use crate::linearizable::lock_ignoring_poison;
+use crate::threads::lock_ignoring_poison;
 use std::collections::HashMap;
 use std::sync::Mutex;
 use std::thread::{self, ThreadId};
 
-/// One call of a history: who made it, when, and with which answer.
-///
-/// Times are ticks of any one clock. A call precedes another only if it ended *before* the other
-/// started, so calls with equal times are concurrent. The client only labels the drawing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Operation<Op, Ret> {
-    pub(super) client: u64,
-    pub(super) start: u64,
-    pub(super) op: Op,
-    pub(super) answer: Option<Answer<Ret>>,
-}
-
-impl<Op, Ret> Operation<Op, Ret> {
-    /// Returns a call that was answered with `ret`.
-    ///
-    /// # Panics
-    /// Panics if `end` is before `start`.
-    #[track_caller]
-    pub fn completed(client: u64, start: u64, end: u64, op: Op, ret: Ret) -> Self {
-        assert!(start <= end, "an operation ends at {end}, before its start at {start}");
-        Self { client, start, op, answer: Some(Answer { end, ret }) }
-    }
-
-    /// Returns a call of unknown outcome. It may take effect at any time after `start`, or never.
-    pub fn open(client: u64, start: u64, op: Op) -> Self {
-        Self { client, start, op, answer: None }
-    }
-}
-
 /// Records the calls of several threads, which share it by reference.
 ///
-/// Each invocation and each completion is one tick. Each thread is one client.
+/// Each invocation and each completion is one tick. Each thread is one client. If the calls of a
+/// thread overlap, as those of asynchronous tasks do, the thread has as many clients as it needs.
 #[derive(Debug)]
 pub struct Recorder<Op, Ret> {
     log: Mutex<Log<Op, Ret>>,
@@ -46,8 +19,11 @@ pub struct Recorder<Op, Ret> {
 #[derive(Debug)]
 struct Log<Op, Ret> {
     ticks: u64,
-    clients: HashMap<ThreadId, u64>,
-    operations: Vec<Operation<Op, Ret>>,
+    client_count: u64,
+    /// The clients of each thread that have no open call.
+    idle_clients: HashMap<ThreadId, Vec<u64>>,
+    /// `None` takes the place of a call that has failed.
+    operations: Vec<Option<Operation<Op, Ret>>>,
 }
 
 impl<Op, Ret> Log<Op, Ret> {
@@ -55,24 +31,39 @@ impl<Op, Ret> Log<Op, Ret> {
         self.ticks += 1;
         self.ticks - 1
     }
+
+    /// Returns an idle client of this thread, or else a new one.
+    fn take_client(&mut self, thread: ThreadId) -> u64 {
+        self.idle_clients.entry(thread).or_default().pop().unwrap_or_else(|| {
+            self.client_count += 1;
+            self.client_count - 1
+        })
+    }
 }
 
 impl<Op, Ret> Recorder<Op, Ret> {
     /// Returns an empty recorder.
     #[must_use]
     pub fn new() -> Self {
-        Self { log: Mutex::new(Log { ticks: 0, clients: HashMap::new(), operations: Vec::new() }) }
+        let idle_clients = HashMap::new();
+        Self {
+            log: Mutex::new(Log {
+                ticks: 0,
+                client_count: 0,
+                idle_clients,
+                operations: Vec::new(),
+            }),
+        }
     }
 
     /// Records the start of a call. Make the call after this, and then [complete](OpenCall::complete) it.
     pub fn invoke(&self, op: Op) -> OpenCall<'_, Op, Ret> {
         let thread = thread::current().id();
         let mut log = lock_ignoring_poison(&self.log);
-        let next_client = log.clients.len() as u64;
-        let client = *log.clients.entry(thread).or_insert(next_client);
+        let client = log.take_client(thread);
         let start = log.tick();
-        log.operations.push(Operation::open(client, start, op));
-        OpenCall { recorder: self, place: log.operations.len() - 1 }
+        log.operations.push(Some(Operation::open(client, start, op)));
+        OpenCall { recorder: self, place: log.operations.len() - 1, thread, client }
     }
 
     /// Returns the calls so far. Those that are not complete have an unknown outcome.
@@ -82,7 +73,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Op: Clone,
         Ret: Clone,
     {
-        lock_ignoring_poison(&self.log).operations.clone()
+        lock_ignoring_poison(&self.log).operations.iter().flatten().cloned().collect()
     }
 }
 
@@ -98,6 +89,8 @@ impl<Op, Ret> Default for Recorder<Op, Ret> {
 pub struct OpenCall<'a, Op, Ret> {
     recorder: &'a Recorder<Op, Ret>,
     place: usize,
+    thread: ThreadId,
+    client: u64,
 }
 
 impl<Op, Ret> OpenCall<'_, Op, Ret> {
@@ -105,6 +98,17 @@ impl<Op, Ret> OpenCall<'_, Op, Ret> {
     pub fn complete(self, ret: Ret) {
         let mut log = lock_ignoring_poison(&self.recorder.log);
         let end = log.tick();
-        log.operations[self.place].answer = Some(Answer { end, ret });
+        if let Some(operation) = &mut log.operations[self.place] {
+            operation.answer = Some(Answer { end, ret });
+        }
+        log.idle_clients.entry(self.thread).or_default().push(self.client);
+    }
+
+    /// Records that the call certainly had no effect, as after the error "not the leader". The call
+    /// leaves the history, so an answer that shows its effect is a violation.
+    pub fn fail(self) {
+        let mut log = lock_ignoring_poison(&self.recorder.log);
+        log.operations[self.place] = None;
+        log.idle_clients.entry(self.thread).or_default().push(self.client);
     }
 }

@@ -1,9 +1,8 @@
 //! The result of [`check`](crate::check), and its text.
 
-use super::proof::IllegalKey;
-use super::text::{count, on_key};
-use crate::{UnknownKey, Verdict};
+use crate::Verdict;
 use std::fmt::{self, Debug, Display, Formatter};
+use std::sync::LazyLock;
 
 /// The verdict on a history. Printing it shows the reason, with a drawing if the history is invalid.
 ///
@@ -11,26 +10,19 @@ use std::fmt::{self, Debug, Display, Formatter};
 /// check.
 #[must_use = "a report fails no test by itself: call `assert_valid`"]
 pub struct Report {
-    pub(super) operations: usize,
-    pub(super) outcome: Outcome,
-}
-
-/// A verdict with its evidence.
-pub(super) enum Outcome {
-    Valid,
-    Invalid(IllegalKey),
-    Unknown(UnknownKey),
+    verdict: Verdict,
+    text: LazyLock<String, Box<dyn FnOnce() -> String + Send>>,
 }
 
 impl Report {
+    pub(super) fn new(verdict: Verdict, text: impl FnOnce() -> String + Send + 'static) -> Self {
+        Self { verdict, text: LazyLock::new(Box::new(text)) }
+    }
+
     /// Returns whether the history is linearizable.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        match self.outcome {
-            Outcome::Valid => Verdict::Valid,
-            Outcome::Invalid(_) => Verdict::Invalid,
-            Outcome::Unknown(_) => Verdict::Unknown,
-        }
+        self.verdict
     }
 
     /// Asserts that the history is linearizable.
@@ -45,15 +37,7 @@ impl Report {
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match &self.outcome {
-            Outcome::Valid => write!(f, "VALID: {} in a legal order", count(self.operations)),
-            Outcome::Invalid(key) => {
-                write!(f, "INVALID: the history is not linearizable\n{}", key.proof())
-            }
-            Outcome::Unknown(UnknownKey { key, reason, reached, .. }) => {
-                write!(f, "UNKNOWN{}: {reason}; {reached}", on_key(key.as_deref()))
-            }
-        }
+        f.write_str(&self.text)
     }
 }
 

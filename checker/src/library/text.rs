@@ -12,6 +12,11 @@ pub(super) fn on_key(key: Option<&str>) -> String {
     key.map_or_else(String::new, |key| format!(", on key {key}"))
 }
 
+/// Indents a text, and breaks it into lines.
+pub(super) fn paragraph(text: &str) -> String {
+    PlainText.hanging("  ", text)
+}
+
 /// Text of 80 columns without colours, as the message of a panic needs it.
 pub(super) struct PlainText;
 

@@ -83,6 +83,8 @@ pub(crate) struct Counterexample {
     /// Whether the counterexample is minimal: no single call can be removed while keeping it sound
     /// and illegal.
     pub(crate) exact: bool,
+    /// The earliest time up to which the history is illegal, if that is known.
+    pub(crate) horizon: Option<u64>,
 }
 
 /// The maximum size of a set in which the shrinker tries pairs of calls.
@@ -121,9 +123,6 @@ pub(crate) enum Start {
     /// The search proved the key illegal. Holds the blocked call at the farthest point of the
     /// search.
     Searched(Option<u32>),
-    /// Nothing is known. The history cannot be cut, because [`KeyHistory::compute_open_effects`]
-    /// failed.
-    Whole,
     /// These calls are in conflict. `horizon` is the latest time that the conflict depends on.
     Conflict {
         conflicting: Vec<u32>,
@@ -153,7 +152,6 @@ pub(crate) fn shrink(
     // `earliest` says whether the history before the horizon is known to be legal.
     let (conflicting, (horizon, earliest)) = match start {
         Start::Searched(stuck) => (Vec::new(), earliest_horizon(history, stuck, &mut budget)),
-        Start::Whole => (Vec::new(), (u64::MAX, false)),
         Start::Conflict { conflicting, horizon, earliest } => (conflicting, (horizon, earliest)),
     };
 
@@ -255,7 +253,7 @@ fn shrink_end(
 
 /// Finds the earliest timestamp up to which the history is illegal. Returns it, and whether it is
 /// certainly the earliest.
-pub(crate) fn earliest_horizon(
+fn earliest_horizon(
     history: &KeyHistory<'_>,
     stuck: Option<u32>,
     budget: &mut Budget<'_>,
@@ -323,7 +321,8 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             finished = self.run(earliest);
         }
         let calls = self.dependencies.places(&self.best).collect();
-        Counterexample { calls, exact: earliest && finished.is_ok() }
+        let horizon = earliest.then(|| self.dependencies.horizon());
+        Counterexample { calls, exact: earliest && finished.is_ok(), horizon }
     }
 
     /// Starts shrinking with the calls in conflict and the calls that they depend on. If this set

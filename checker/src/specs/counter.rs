@@ -53,9 +53,10 @@ impl Spec for Counter {
     fn describe(op: &Op, ret: Option<&Ret>) -> String {
         match (op, ret) {
             (Op::Add(amount), Some(Ret::Overflow)) => format!("add {amount} → overflow"),
-            (Op::Add(amount), _) => format!("add {amount}"),
+            (Op::Add(amount), None | Some(Ret::Done)) => format!("add {amount}"),
             (Op::Read, Some(Ret::Value(value))) => format!("read → {value}"),
-            (Op::Read, _) => "read".to_owned(),
+            (Op::Read, None) => "read".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

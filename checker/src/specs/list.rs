@@ -69,9 +69,10 @@ impl<T: Value> SequentialSpec for List<T> {
 impl<T: Value + Ord> Spec for List<T> {
     fn describe(op: &Op<T>, ret: Option<&Ret<T>>) -> String {
         match (op, ret) {
-            (Op::Append(element), _) => format!("append {element}"),
+            (Op::Append(element), None | Some(Ret::Done)) => format!("append {element}"),
             (Op::Read, Some(Ret::Items(items))) => format!("read → [{}]", listed(items.iter())),
-            (Op::Read, _) => "read".to_owned(),
+            (Op::Read, None) => "read".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

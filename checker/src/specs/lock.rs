@@ -107,9 +107,10 @@ impl Spec for Lock {
         match (op, ret) {
             (Op::Acquire(_), Some(Ret::Token(Some(token)))) => format!("acquire → {token}"),
             (Op::Acquire(_), Some(Ret::Refused)) => "acquire refused".to_owned(),
-            (Op::Acquire(_), _) => "acquire".to_owned(),
+            (Op::Acquire(_), None | Some(Ret::Token(None))) => "acquire".to_owned(),
             (Op::Release(_), Some(Ret::Refused)) => "release refused".to_owned(),
-            (Op::Release(_), _) => "release".to_owned(),
+            (Op::Release(_), None | Some(Ret::Done)) => "release".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

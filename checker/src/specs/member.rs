@@ -49,10 +49,11 @@ impl SequentialSpec for Member {
 impl Spec for Member {
     fn describe(op: &Op, ret: Option<&Ret>) -> String {
         match (op, ret) {
-            (Op::Add, _) => "add".to_owned(),
-            (Op::Remove, _) => "remove".to_owned(),
+            (Op::Add, None | Some(Ret::Done)) => "add".to_owned(),
+            (Op::Remove, None | Some(Ret::Done)) => "remove".to_owned(),
             (Op::Contains, Some(Ret::Bool(found))) => format!("contains → {found}"),
-            (Op::Contains, _) => "contains".to_owned(),
+            (Op::Contains, None) => "contains".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

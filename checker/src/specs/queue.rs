@@ -59,12 +59,13 @@ impl<T: Value> Spec for Queue<T> {
 
     fn describe(op: &Op<T>, ret: Option<&Ret<T>>) -> String {
         match (op, ret) {
-            (Op::Enqueue(item), _) => format!("enqueue {item}"),
+            (Op::Enqueue(item), None | Some(Ret::Done)) => format!("enqueue {item}"),
             (Op::Dequeue, Some(Ret::Item(Some(item)))) => format!("dequeue → {item}"),
             (Op::Dequeue, Some(Ret::Item(None))) => "dequeue → null".to_owned(),
-            (Op::Dequeue, _) => "dequeue".to_owned(),
+            (Op::Dequeue, None) => "dequeue".to_owned(),
             (Op::Drain, Some(Ret::Items(items))) => format!("drain → [{}]", listed(items.iter())),
-            (Op::Drain, _) => "drain".to_owned(),
+            (Op::Drain, None) => "drain".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

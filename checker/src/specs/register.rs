@@ -72,13 +72,16 @@ impl<V: Value> Spec for Register<V> {
     fn describe(op: &Op<V>, ret: Option<&Ret<V>>) -> String {
         match (op, ret) {
             (Op::Read, Some(Ret::Value(value))) => format!("read → {}", text(value.as_ref())),
-            (Op::Read, _) => "read".to_owned(),
-            (Op::Write(value), _) => format!("write {value}"),
+            (Op::Read, None) => "read".to_owned(),
+            (Op::Write(value), None | Some(Ret::Done)) => format!("write {value}"),
             (Op::Cas(from, to), Some(Ret::Mismatch)) => {
                 format!("cas {} → {to} mismatch", text(from.as_ref()))
             }
-            (Op::Cas(from, to), _) => format!("cas {} → {to}", text(from.as_ref())),
-            (Op::Delete, _) => "delete".to_owned(),
+            (Op::Cas(from, to), None | Some(Ret::Swapped)) => {
+                format!("cas {} → {to}", text(from.as_ref()))
+            }
+            (Op::Delete, None | Some(Ret::Done)) => "delete".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

@@ -76,14 +76,15 @@ impl<T: Value + Ord> SequentialSpec for Set<T> {
 impl<T: Value + Ord> Spec for Set<T> {
     fn describe(op: &Op<T>, ret: Option<&Ret<T>>) -> String {
         match (op, ret) {
-            (Op::Add(element), _) => format!("add {element}"),
-            (Op::Remove(element), _) => format!("remove {element}"),
+            (Op::Add(element), None | Some(Ret::Done)) => format!("add {element}"),
+            (Op::Remove(element), None | Some(Ret::Done)) => format!("remove {element}"),
             (Op::Contains(element), Some(Ret::Bool(found))) => {
                 format!("contains {element} → {found}")
             }
-            (Op::Contains(element), _) => format!("contains {element}"),
+            (Op::Contains(element), None) => format!("contains {element}"),
             (Op::Read, Some(Ret::Items(items))) => format!("read → {{{}}}", listed(items.iter())),
-            (Op::Read, _) => "read".to_owned(),
+            (Op::Read, None) => "read".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

@@ -58,9 +58,10 @@ impl Spec for Text {
     fn describe(op: &Op, ret: Option<&Ret>) -> String {
         match (op, ret) {
             (Op::Read, Some(Ret::Value(value))) => format!("read → {value:?}"),
-            (Op::Read, _) => "read".to_owned(),
-            (Op::Write(text), _) => format!("write {text:?}"),
-            (Op::Append(text), _) => format!("append {text:?}"),
+            (Op::Read, None) => "read".to_owned(),
+            (Op::Write(text), None | Some(Ret::Done)) => format!("write {text:?}"),
+            (Op::Append(text), None | Some(Ret::Done)) => format!("append {text:?}"),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

@@ -144,7 +144,7 @@ impl<T: Value + Ord> Spec for UnorderedQueue<T> {
 
     fn describe(op: &Op<T>, ret: Option<&Ret<T>>) -> String {
         let asked = match op {
-            Op::Enqueue(item) => return format!("enqueue {item}"),
+            Op::Enqueue(item) => &format!("enqueue {item}"),
             Op::Dequeue => "dequeue",
             Op::Drain => "drain",
             Op::LastDrain => "last drain",

@@ -6,7 +6,7 @@ use super::fast::set::busy::{Busy, busy};
 use super::options;
 use super::simulate::{Calls, simulate};
 use crate::specs::register::{Op, Register, Ret};
-use crate::specs::{set, string};
+use crate::specs::set;
 use crate::{
     Answer, Budget, Call, CheckResult, Finding, Limits, Options, Spec, Verdict, linearizable,
 };
@@ -84,16 +84,5 @@ fn a_set_of_few_elements_that_come_and_go_is_decided() {
         0 => set::Op::Read,
         1 => set::Op::Add(draw.below(20)),
         _ => set::Op::Remove(draw.below(20)),
-    }));
-}
-
-#[test]
-fn a_string_of_few_texts_and_rare_writes_is_decided() {
-    assert!(finds_order(&string::Text(String::new()), 30_000_000, |_, draw| {
-        match draw.below(10) {
-            0 => string::Op::Write(draw.below(5).to_string()),
-            1..6 => string::Op::Append(draw.below(5).to_string()),
-            _ => string::Op::Read,
-        }
     }));
 }

@@ -90,11 +90,7 @@ fn a_violation_found_in_time_is_not_lost_when_the_shrink_is_stopped() {
 
     assert_eq!(judgement.ruling, Verdict::Invalid);
     assert!(!judgement.violations[0].exact, "shrinking was stopped");
-    assert_eq!(
-        judgement.violations[0].operations,
-        [0, 2],
-        "the write, and the read that misses it"
-    );
+    assert_eq!(judgement.violations[0].operations, [0, 2, 4], "the last read is not left out");
 }
 
 /// A register that panics if the value 13 is written.

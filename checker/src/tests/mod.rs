@@ -11,7 +11,6 @@
 //!   its operations is true.
 //! - `counterexamples`: sound parts of legal histories are legal. Counterexamples are illegal by
 //!   every order, also those that start later.
-//! - `online`: the online and the offline check agree on every prefix.
 //! - `registers`: each weaker model agrees with an oracle, and simulated stores get their model.
 //! - `limits`, `hard`: limits are kept, and hard histories are decided.
 //!
@@ -34,7 +33,6 @@ mod hard;
 mod keys;
 mod laws;
 mod limits;
-mod online;
 mod oracle;
 mod registers;
 mod replay;
@@ -42,11 +40,11 @@ mod rules;
 mod simulate;
 
 use crate::budget::Budget;
+use crate::key::coarse::Span;
 use crate::key::{KeyHistory, erase};
 use crate::specs::register::{Op, Register, Ret};
 use crate::{
-    Answer, Call, CheckResult, Coordinates, Limits, Options, Precondition, Shape, Span, Spec,
-    Verdict,
+    Answer, Call, CheckResult, Coordinates, Limits, Options, Precondition, Shape, Spec, Verdict,
 };
 use stateright::semantics::SequentialSpec;
 use std::ops::Deref;

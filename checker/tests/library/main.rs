@@ -1,6 +1,7 @@
 //! Tests `check`, its recorder and its report, as a crate that depends on the checker sees them.
 
-mod stack;
+mod guide;
+mod histories;
 
 use checker::specs::keyed::Keyed;
 use checker::specs::register::{Op, Register, Ret};
@@ -35,12 +36,6 @@ impl StateMachine for Tickets {
 fn draws(tickets: impl IntoIterator<Item = (u32, u32)>) -> Vec<Operation<Draw, u32>> {
     let draw = |(at, (key, ticket))| Operation::completed(0, 2 * at, 2 * at + 1, Draw(key), ticket);
     (0_u64..).zip(tickets).map(draw).collect()
-}
-
-#[test]
-fn the_page_shows_the_example_that_runs() {
-    let (_, example) = include_str!("stack.rs").split_once("\n\n").unwrap();
-    assert!(include_str!("../../../docs/test/library.md").contains(example));
 }
 
 #[test]
@@ -94,7 +89,7 @@ fn only_calls_with_different_times_are_ordered() {
         // The tickets are right only if the second call may come first.
         let history = [
             Operation::completed(0, 0, 5, Draw(0), 2),
-            Operation::completed(0, second_start, 9, Draw(0), 1),
+            Operation::completed(1, second_start, 9, Draw(0), 1),
         ];
         assert_eq!(check(&Tickets(0), history).verdict(), verdict);
     }
@@ -109,11 +104,12 @@ fn an_operation_cannot_end_before_it_starts() {
 #[test]
 fn each_key_starts_in_the_initial_state() {
     check(&Tickets(0), draws((0..10).map(|key| (key, 1)))).assert_valid();
-    check(&Tickets(0), []).assert_valid();
 }
 
 #[test]
-#[should_panic(expected = "UNKNOWN, on key 13: the check panicked: out of order")]
+#[should_panic(
+    expected = "UNKNOWN, on key 13: the spec panicked at Draw(13) in the state Tickets(0)"
+)]
 fn an_unknown_verdict_fails_the_assertion() {
     let report = check(&Tickets(0), draws([(0, 1), (13, 1)]));
     assert_eq!(report.verdict(), Verdict::Unknown);

@@ -3,7 +3,7 @@
 //! | module | question |
 //! |---|---|
 //! | `judge` | is the history valid, even if its final reads are not marked? |
-//! | `prefix_judge` | is the history of a run invalid already? |
+//! | `online` | is the history of a run invalid already? |
 //! | `observations`, `coverage`, `planting` | could a valid history have revealed a bug? |
 //! | `alternatives` | would an invalid history be valid with another initial value or a weaker promise? |
 //! | `notation` | is a violation only the way in which another tool records its answers? |
@@ -18,5 +18,5 @@ pub(crate) mod judge;
 pub(crate) mod mistakes;
 pub(crate) mod notation;
 pub(crate) mod observations;
+pub(crate) mod online;
 pub(crate) mod planting;
-pub(crate) mod prefix_judge;

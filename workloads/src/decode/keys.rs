@@ -1,18 +1,17 @@
 //! Judges a history key by key.
 //!
 //! The positions of the operations are first grouped by key. A key's calls are created only when
-//! the key is judged, so that a large history is not held in memory twice. If a process used
-//! several keys at the same timestamp, the keys cannot be judged separately, and `process_order`
-//! takes over.
+//! the key is judged, so that a large history is not held in memory twice.
 
 use super::{Decode, DecodeError, Decoded, answer, call, impossible_answer, label};
 use crate::JudgeOptions;
 use checker::{
-    Call, CheckResult, Coordinates, KeyCalls, Options, Part, Violation, linearizable_keys,
+    Call, CheckResult, Coordinates, KeyCalls, Options, Part, Violation, linearizable_across_keys,
+    linearizable_keys,
 };
 use history::{History, Operation, Order, Outcome};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, PoisonError};
 
 /// The weight of an unknown outcome, relative to a normal operation, when estimating how hard a key
@@ -26,12 +25,6 @@ const PREFETCHED: usize = 32;
 /// The maximum number of slots in the key cache, a power of two. Most histories use a few hundred
 /// to a few thousand keys at a time.
 const MAX_SLOTS: usize = 4096;
-
-/// A key, with the positions of its operations in the history.
-pub(super) type KeyPositions = Part<Vec<u32>>;
-
-/// The start and end of each operation of a history.
-pub(super) type Spans = [(u64, u64)];
 
 /// A history that is judged key by key.
 pub(super) struct KeyedHistory<'a, D: Decode> {
@@ -59,39 +52,13 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
     }
 
     /// Returns the initial state of a key.
-    pub(super) fn initial(&self, key: Option<&str>) -> &D::Spec {
+    fn initial(&self, key: Option<&str>) -> &D::Spec {
         key.and_then(|key| self.starts.get(key)).unwrap_or(self.initial)
     }
 
-    /// Returns the operations of the history.
-    pub(super) fn operations(&self) -> &[Operation] {
-        &self.history.operations
-    }
-
-    /// Judges each key separately. If `spans` are given, they replace the times of all operations.
-    pub(super) fn judge(
-        &self,
-        parts: Vec<KeyPositions>,
-        spans: Option<&Spans>,
-        options: &JudgeOptions<'_>,
-    ) -> Result<CheckResult, DecodeError> {
-        self.check(options, |options, problems| {
-            let load = |key: Option<&str>, places: Vec<u32>| KeyCalls {
-                initial: self.initial(key).clone(),
-                earlier: self.history.header.earlier_operations,
-                calls: self.calls(&places, spans, problems),
-            };
-            linearizable_keys(parts, &load, options)
-        })
-    }
-
-    /// Runs a check, and merges in the impossible answers and errors found while converting
+    /// Judges all keys, and merges in the impossible answers and errors found while converting
     /// operations.
-    pub(super) fn check(
-        &self,
-        options: &JudgeOptions<'_>,
-        run: impl FnOnce(&Options<'_>, &ConversionProblems) -> CheckResult,
-    ) -> Result<CheckResult, DecodeError> {
+    pub(super) fn judge(&self, options: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let coordinates = match self.history.order {
             Order::Time => Coordinates::Nanoseconds,
             Order::Position => Coordinates::Positions,
@@ -106,27 +73,33 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
         };
 
         let problems = ConversionProblems::default();
-        let mut judgement = run(&options, &problems);
+        let load = |key: Option<&str>, places: Vec<u32>| KeyCalls {
+            initial: self.initial(key).clone(),
+            earlier: self.history.header.earlier_operations,
+            calls: self.calls(&places, &problems),
+        };
+        let parts = parts(self.decode, self.history);
+        let has_coarse_clock = self.history.has_equal_times && self.history.order == Order::Time;
+        let mut judgement = if has_coarse_clock && parts.len() > 1 {
+            linearizable_across_keys(&parts, &load, &options)
+        } else {
+            linearizable_keys(parts, &load, &options)
+        };
+
         if let Some(error) = problems.refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
             return Err(error);
         }
 
         let wrong = problems.wrong.into_inner().unwrap_or_else(PoisonError::into_inner);
         if !wrong.is_empty() {
-            judgement.include(wrong);
+            judgement.include(wrong.into_values().collect());
         }
         Ok(judgement)
     }
 
-    /// Converts the operations at `places`, all of one key, to calls. `spans`, if given, replace their recorded
-    /// times. The first impossible answer goes to `problems`. So does a malformed operation, and the result is
-    /// then empty.
-    pub(super) fn calls(
-        &self,
-        places: &[u32],
-        spans: Option<&Spans>,
-        problems: &ConversionProblems,
-    ) -> Vec<Call<D::Spec>> {
+    /// Converts the operations at `places`, all of one key, to calls. The first impossible answer goes to
+    /// `problems`. So does a malformed operation, and the result is then empty.
+    fn calls(&self, places: &[u32], problems: &ConversionProblems) -> Vec<Call<D::Spec>> {
         let operations = &self.history.operations;
         let mut calls = Vec::with_capacity(places.len());
         let mut has_impossible_answer = false;
@@ -138,7 +111,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                     continue;
                 }
 
-                let mut call = match call(self.decode, operation) {
+                let call = match call(self.decode, operation) {
                     Ok(Decoded::Call(call)) => call,
                     Ok(Decoded::DidNotHappen) => continue,
                     Ok(Decoded::Impossible(call, why)) => {
@@ -158,14 +131,6 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                         return Vec::new();
                     }
                 };
-
-                if let Some(spans) = spans {
-                    let (start, end) = spans[*place as usize];
-                    call.start = start;
-                    if let Some(answer) = &mut call.answer {
-                        answer.end = end;
-                    }
-                }
                 calls.push(call);
             }
         }
@@ -175,11 +140,11 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
 
 /// Errors and violations found while converting operations.
 #[derive(Default)]
-pub(super) struct ConversionProblems {
+struct ConversionProblems {
     /// The first invalid operation.
     refused: Mutex<Option<DecodeError>>,
-    /// The first impossible answer of each key.
-    wrong: Mutex<Vec<Violation>>,
+    /// The first impossible answer of each key, which may be converted several times.
+    wrong: Mutex<BTreeMap<Option<String>, Violation>>,
 }
 
 impl ConversionProblems {
@@ -191,7 +156,8 @@ impl ConversionProblems {
     }
 
     fn add_wrong(&self, violation: Violation) {
-        self.wrong.lock().unwrap_or_else(PoisonError::into_inner).push(violation);
+        let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
+        wrong.insert(violation.key.clone(), violation);
     }
 }
 
@@ -226,7 +192,7 @@ struct CachedKey {
 /// Groups the positions of the operations by key.
 ///
 /// Each part's `size` is its number of operations, with `SIZE_OF_UNKNOWN` for each one of unknown outcome.
-pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
+fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
     let mut parts: Vec<Part<Vec<u32>>> = Vec::new();
     let mut part_indexes: HashMap<Option<String>, usize> = HashMap::new();
     // Key names are interned, so most keys can be recognised by their address. Each slot caches the

@@ -12,17 +12,17 @@
 //! violations.
 //!
 //! Each workload implements [`Decode`] to convert operations and assign them to keys. The rest is
-//! shared: `keys` judges a history key by key, and `online` judges it while it is recorded.
+//! shared: `keys` judges a history key by key.
 
 #[cfg(test)]
 mod answers;
 pub(crate) mod append;
 pub(crate) mod counter;
 pub(crate) mod datum;
+#[cfg(test)]
+mod equal_times_tests;
 mod keys;
 pub(crate) mod lock;
-pub(crate) mod online;
-mod process_order;
 pub(crate) mod queue;
 pub(crate) mod register;
 pub(crate) mod set;
@@ -123,12 +123,7 @@ pub(crate) fn judge<D: Decode>(
     history: &History,
     options: &JudgeOptions<'_>,
 ) -> Result<CheckResult, DecodeError> {
-    let keys = keys::KeyedHistory::new(decode, initial, history)?;
-    let parts = keys::parts(decode, history);
-    match process_order::refined(history, &parts) {
-        Some(spans) => process_order::judge(&keys, &parts, &spans, options),
-        None => keys.judge(parts, None, options),
-    }
+    keys::KeyedHistory::new(decode, initial, history)?.judge(options)
 }
 
 /// The outcome of an operation of the spec `S`.

@@ -1,15 +1,11 @@
 //! Registers, one per key: read, write, compare-and-set and delete.
 
-use super::{
-    Decode, Decoded, Response, acknowledged, answer, response_without_answer, unknown_function,
-};
-use crate::decode::online::DecodingJudge;
+use super::{Decode, Response, acknowledged, answer, response_without_answer, unknown_function};
 use crate::promise::shortened;
-use crate::{Datum, DecodeError, JudgeOptions, MISMATCH, OnlineJudge};
-use checker::specs::keyed::Keyed;
+use crate::{Datum, DecodeError, JudgeOptions, MISMATCH};
+use checker::CheckResult;
 use checker::specs::register::{Op, Register, Ret};
-use checker::{Call, CheckResult, Limits};
-use history::{Header, History, Operation, Outcome};
+use history::{History, Operation, Outcome};
 use serde_json::Value;
 
 /// Converts operations on registers.
@@ -28,32 +24,6 @@ impl RegisterDecoder {
     ) -> Result<CheckResult, DecodeError> {
         super::judge(self, &Register(Datum::from_json(&history.header.initial)), history, options)
     }
-}
-
-/// Creates the judge for registers whose history is still being recorded.
-pub(crate) fn online(
-    header: &Header,
-    limits: Limits,
-    functions: &'static [&'static str],
-) -> Box<dyn OnlineJudge> {
-    let registers = RegisterDecoder { functions };
-    let initial = Keyed(Register(Datum::from_json(&header.initial)));
-    let decode = move |operation: &Operation| {
-        let key = operation.key.as_deref().unwrap_or_default();
-        let keyed = |call: Call<Register<Datum>>| Call {
-            index: call.index,
-            process: call.process,
-            start: call.start,
-            op: (key.into(), call.op),
-            answer: call.answer,
-        };
-        Ok(match super::call(&registers, operation)? {
-            Decoded::DidNotHappen => Decoded::DidNotHappen,
-            Decoded::Call(call) => Decoded::Call(keyed(call)),
-            Decoded::Impossible(call, why) => Decoded::Impossible(keyed(call), why),
-        })
-    };
-    Box::new(DecodingJudge::new(initial, limits, Box::new(decode)))
 }
 
 impl Decode for RegisterDecoder {

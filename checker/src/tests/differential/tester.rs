@@ -3,8 +3,9 @@
 //! The tester is generic, and takes long to compile for each spec. So it always gets the same spec,
 //! [`Numbered`], which passes each step on to the real one.
 
+use crate::key::coarse::Span;
 use crate::sort;
-use crate::{Call, SequentialSpec, Span, Spec};
+use crate::{Call, SequentialSpec, Spec};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::cell::RefCell;
 

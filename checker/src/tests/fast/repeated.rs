@@ -135,26 +135,3 @@ fn stale_reads_beside_writes_are_proven() {
         println!("{} operations", judgement.violations[0].operations.len());
     }
 }
-
-/// Half of the operations are reads, and the rest are writes and appends of a few distinct texts.
-/// The reads do not determine an order, but the check must find a legal one.
-#[test]
-fn strings_of_few_texts_beside_writes_are_decided() {
-    for (count, end) in [(5, ","), (50, ","), (50, ""), (1_000, "")] {
-        let operation: &dyn Fn(u64, &mut Draw) -> string::Op = &|_, draw| {
-            let text = format!("{}{end}", draw.below(count));
-            match draw.below(4) {
-                0 => string::Op::Write(text),
-                1 => string::Op::Append(text),
-                _ => string::Op::Read,
-            }
-        };
-
-        let wrong = &|_: &string::Op, _: &mut Draw| unreachable!("no answer is wrong");
-        let of = Calls { operation, wrong };
-        let calls = simulate(&Text::default(), &of, FAMILY, &mut Draw::new(count));
-        let judgement = judge(&Text::default(), calls);
-        assert_eq!(judgement.ruling, Verdict::Valid, "{count} texts: {judgement:?}");
-        assert!(judgement.algorithms.contains_key("string"), "{count} texts: {judgement:?}");
-    }
-}

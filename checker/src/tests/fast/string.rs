@@ -1,7 +1,7 @@
 //! Tests the algorithm for strings.
 
 use super::{VerdictCounts, assert_heeds_budget, assert_proof, call, find};
-use crate::fast::string::{repeated, unexplained};
+use crate::fast::string::unexplained;
 use crate::specs::string::{Op, Ret, Text};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
@@ -358,33 +358,4 @@ fn a_violation_is_told() {
         "both appends, and the read that misses the first"
     );
     assert!(judgement.algorithms.contains_key("string"), "{judgement:?}");
-}
-
-/// With few different texts, the search must find an order for almost every legal history, and for
-/// no illegal one.
-#[test]
-fn orders_of_repeated_texts_are_found() {
-    let mut legal = 0;
-    let mut found = 0;
-    for seed in 0..10_000 {
-        let draw = &mut Draw::new(seed);
-        let family = Family { operations: 3 + draw.below(8), ..small(seed, draw) };
-        let calls = history(&empty(), family, &mut Few([0, 1, 6][(seed % 3) as usize]), draw);
-        if calls.iter().all(|call| !matches!(call.op, Op::Write(_))) {
-            continue;
-        }
-
-        let mut budget = Budget::new(Limits::default(), &|| false);
-        let order = repeated::find(&calls, &mut budget).expect("the budget is enough");
-        let is_legal = is_legal(&empty(), &calls);
-        assert!(is_legal || order.is_none(), "seed {seed}: {calls:#?}");
-        legal += u64::from(is_legal);
-        found += u64::from(order.is_some());
-    }
-
-    println!("{legal} legal histories of few texts, {found} of them put in order");
-    assert!(
-        legal > 4_000 && found * 1_000 >= legal * 990,
-        "at least 99 % of the legal histories get an order"
-    );
 }

@@ -3,10 +3,8 @@
 //! [`watch_nodes`] detects node crashes, malformed answers and diverged replicas, and [`watch_revisions`] revisions that
 //! contradict each other. [`RaftWatch`] judges the messages of Raft, and [`watch`] the history, while they are recorded.
 //!
-//! For most workloads, the online checker processes each event once and keeps only what may still matter, so it takes
-//! little CPU time from the nodes. A violation is found a fraction of a second after the last answer that proves it.
-//! The online checker has no false alarms, but it does not explain a violation. Keys that are too hard for it are left
-//! to the check at the end, which judges everything again.
+//! The history is judged by the same checker as at the end, on the events so far. There are no false alarms. Keys that are
+//! too hard are left to the check at the end, which judges everything again and explains the violation.
 
 use crate::engine::observer::ClusterView;
 use checker::Limits;
@@ -18,7 +16,7 @@ use runner::deployment::{Deployment, PanicSearch};
 use runner::recording::recorder::{Recorder, RevisionLog};
 use std::sync::Arc;
 use std::time::Duration;
-use workloads::{OnlineError, OnlineJudge, Workload};
+use workloads::{DecodeError, OnlineJudge, Workload};
 
 /// How often to check the history.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -126,19 +124,10 @@ struct OnlineWatch {
 
 impl OnlineWatch {
     /// Judges the new events and returns whether there is a violation.
-    fn check(&mut self) -> Result<bool, OnlineError> {
-        // Read the clock first. Every event up to `now` is then among the events that are read next.
-        let now = self.recorder.now();
+    fn check(&mut self) -> Result<bool, DecodeError> {
         let fresh = self.recorder.events_from(self.seen);
         self.seen += fresh.len();
-        for event in &fresh {
-            self.judge.push(event)?;
-        }
-        // `wait` does not block. It advances the judge's clock, which must not go back behind an event.
-        if fresh.last().is_none_or(|last| last.time < now) {
-            self.judge.wait(now)?;
-        }
-        Ok(self.judge.is_violated())
+        self.judge.is_violated_after(fresh)
     }
 }
 

@@ -88,6 +88,8 @@ pub struct ViolationPanel {
     pub key: Option<String>,
     /// Whether the counterexample is known to be minimal.
     pub exact: bool,
+    /// Whether the second search ended before it could confirm the counterexample.
+    pub is_unconfirmed: bool,
     /// Whether earlier operations are left out. The counterexample then starts with the state after them.
     pub begins_later: bool,
     /// An explanation of the violation, in sentences.

@@ -168,8 +168,9 @@ fn caption(check: &Check, drawing: &Drawing, document: &VerdictDocument) -> Stri
         Unit::None => "; the history has no times",
     };
     let size = if violation.exact { "" } else { "; it may not be the smallest" };
+    let doubt = if violation.unconfirmed { "; a second search could not confirm it" } else { "" };
     let shown = thousands((drawing.bars.len() + drawing.omitted) as u64);
-    format!("Counterexample: {shown} of {total}{key}{others}{axis}{size}")
+    format!("Counterexample: {shown} of {total}{key}{others}{axis}{size}{doubt}")
 }
 
 /// Returns a sentence about what the check has found besides its first violation.

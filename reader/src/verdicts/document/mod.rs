@@ -152,6 +152,9 @@ pub struct Violation {
     pub key: Option<String>,
     /// Whether the counterexample is known to be minimal, apart from the operations of the last confirmed state.
     pub exact: bool,
+    /// Whether the second search, which confirms a counterexample, reached its step limit first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unconfirmed: bool,
     /// The operations of the counterexample, in the order of their invocations.
     pub operations: Vec<OperationRow>,
     /// A summary of earlier operations that are left out; `None` if the counterexample starts at the beginning of the

@@ -6,7 +6,7 @@ use super::offer::{
 };
 use super::paths::{PathRules, is_within};
 use crate::promise::FINAL;
-use crate::{OnlineError, OnlineJudge, is_redirect};
+use crate::{DecodeError, OnlineJudge, is_redirect};
 use checker::registers::Model;
 use history::{Event, Header, Kind, Nanos, NodeId, Process};
 use serde::Deserialize;
@@ -339,16 +339,10 @@ pub(super) fn signature(kind: &str, pattern: &str) -> String {
 }
 
 impl OnlineJudge for ObjectTracker {
-    fn push(&mut self, event: &Event) -> Result<(), OnlineError> {
-        self.add(event);
-        Ok(())
-    }
-
-    fn wait(&mut self, _: Nanos) -> Result<(), OnlineError> {
-        Ok(())
-    }
-
-    fn is_violated(&self) -> bool {
-        !self.proofs.is_empty()
+    fn is_violated_after(&mut self, events: Vec<Event>) -> Result<bool, DecodeError> {
+        for event in &events {
+            self.add(event);
+        }
+        Ok(!self.proofs.is_empty())
     }
 }

@@ -11,12 +11,13 @@
 
 pub(crate) mod models;
 
-use crate::decode::register::{self, RegisterDecoder};
+use crate::decode::register::RegisterDecoder;
 use crate::evidence::{CHANGE_READ, NeededAnswer};
 use crate::generator::keyed::{FunctionWeights, KeyedGenerator, Values};
 use crate::generator::opening::{self, Opening};
 use crate::promise::answer_and_end;
 use crate::properties::{DISTINCT_VALUES, Object, PlantedViolation, Properties};
+use crate::analysis::online::PrefixJudge;
 use crate::{
     DecodeError, Generator, Invocation, JudgeOptions, MISMATCH, OnlineJudge, Settings,
     TransactionVerdict, Workload, decode,
@@ -121,11 +122,14 @@ impl Workload for Registers {
     }
 
     fn online(&self, header: &Header, limits: Limits) -> Option<Box<dyn OnlineJudge>> {
-        // The online judge requires the same initial value for all keys. This is the case in every
-        // run.
-        let is_uniform = header.initial_values.is_empty();
-        (is_uniform && models::weaker_promise(header).is_none())
-            .then(|| register::online(header, limits, self.functions()))
+        if models::weaker_promise(header).is_some() {
+            return None;
+        }
+        let registers = RegisterDecoder { functions: self.functions() };
+        let judge = Box::new(move |history: &History, options: &JudgeOptions<'_>| {
+            registers.judge(history, options)
+        });
+        Some(Box::new(PrefixJudge::by_key(judge, header, limits)))
     }
 
     fn describe(&self, operation: &Operation) -> String {

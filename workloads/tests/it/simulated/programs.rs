@@ -123,11 +123,7 @@ impl SimulatedRun {
 
     fn fails_fast(&self) -> bool {
         let mut judge = workloads::online_judge(self.workload, &self.header(), Limits::default());
-        self.events
-            .borrow()
-            .iter()
-            .for_each(|event| judge.push(event).expect("an event of the workload"));
-        judge.is_violated()
+        judge.is_violated_after(self.events.borrow().clone()).expect("events of the workload")
     }
 }
 

@@ -79,6 +79,7 @@ fn panel(
     Some(ViolationPanel {
         key: violation.key.clone(),
         exact: violation.exact,
+        is_unconfirmed: violation.unconfirmed,
         begins_later: violation.earlier.is_some(),
         sentences: violation.sentences.clone(),
         // The arrows are numbered like the sentences of the violation, which a shorter proof may have replaced.

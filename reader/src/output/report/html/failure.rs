@@ -235,6 +235,7 @@ fn caption(violation: &ViolationPanel) -> String {
     let parts = [
         (drawing.omitted > 0, size.as_str()),
         (!violation.exact, "A smaller proof may exist."),
+        (violation.is_unconfirmed, "The proof is too hard for a second search to confirm."),
         (violation.begins_later, "Earlier operations are not shown."),
         (drawing.unit != Unit::None, "A bar lasts from a client's request to the answer."),
         (has_states, "The right column shows the state after each drawn operation."),

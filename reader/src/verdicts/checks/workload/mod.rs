@@ -465,6 +465,7 @@ fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violati
         faults: overlapping(facts, &violation.operations),
         key: violation.key,
         exact: violation.exact,
+        unconfirmed: violation.is_unconfirmed,
         operations: rows,
         earlier: violation
             .earlier

@@ -1,10 +1,10 @@
 //! Combines all keys of a history into one object.
 //!
-//! The object is type-erased, so the checker is compiled for it once rather than once per workload.
+//! The object is type-erased, so the checker is compiled for it once rather than once per spec.
 //! The states of each key are numbered in the order in which the search finds them. The combined
 //! state is one number per key.
 
-use checker::{Answer, Call, Postcondition, Precondition, SequentialSpec, Shape, Spec};
+use crate::{Answer, Call, Postcondition, Precondition, SequentialSpec, Shape, Spec};
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -1,9 +1,10 @@
 //! Merges per-key linearizations into a linearization of the whole history.
 
-use checker::Order;
-use history::{Operation, Process};
+use super::Entry;
+use crate::Order;
+use crate::hash::Table;
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::BinaryHeap;
 
 /// The state of an operation during the merge.
 #[derive(Clone, Default)]
@@ -22,18 +23,18 @@ struct MergeNode {
 /// its key, in its process, and in real time. Taking an operation never blocks another, so the
 /// merge fails only if the given orders contradict each other. Other linearizations of the same
 /// keys may still be compatible.
-pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
-    let mut nodes = vec![MergeNode::default(); operations.len()];
+pub(super) fn can_merge(orders: &[Order], entries: &[Entry]) -> bool {
+    let place_of: Table<u64, usize> = entries.iter().map(|entry| entry.index).zip(0..).collect();
+    let mut nodes = vec![MergeNode::default(); entries.len()];
     let mut ends = Vec::new();
     let mut places = Vec::new();
     // Link each operation to the next one on its key.
     for order in orders {
         let mut before: Option<usize> = None;
         for index in &order.operations {
-            let found = operations.binary_search_by_key(index, |operation| operation.index);
-            let Ok(place) = found else { return false };
-            nodes[place].start = operations[place].start;
-            ends.extend(operations[place].end.map(|end| (end, place)));
+            let place = place_of[index];
+            nodes[place].start = entries[place].span.start;
+            ends.extend(entries[place].span.end.map(|end| (end, place)));
             places.push(place);
             if let Some(before) = before.replace(place) {
                 nodes[before].next_on_key = Some(place);
@@ -45,9 +46,9 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     ends.sort_unstable();
 
     // Link each operation to the next one of its process.
-    let mut last_of_process: HashMap<Process, usize> = HashMap::new();
+    let mut last_of_process: Table<u64, usize> = Table::default();
     for &place in &places {
-        if let Some(before) = last_of_process.insert(operations[place].process, place) {
+        if let Some(before) = last_of_process.insert(entries[place].span.process, place) {
             nodes[before].next_of_process = Some(place);
             nodes[place].waits_for += 1;
         }

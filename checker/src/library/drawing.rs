@@ -1,41 +1,35 @@
-//! Builds and draws the counterexample of a key that is known to be illegal.
+//! Draws a counterexample.
 //!
 //! A step function does not say which calls are independent, so its counterexample may have to keep
 //! every earlier call. A long counterexample is therefore drawn only around its first impossible
 //! answer.
 
-use super::decide::default_options;
-use super::text::{PlainText, count, on_key};
+use super::text::{PlainText, count, on_key, paragraph};
 use crate::budget::Budget;
+use crate::decisions::ProvedKey;
 use crate::explain::why;
 use crate::key::{DynCalls, KeyHistory};
-use crate::linearizable::lock_ignoring_poison;
-use crate::proof::Decision;
-use crate::route::decide;
+use crate::proof::{CONFIRMING_STEPS, Proof, compute_all_effects};
 use crate::search::SearchOutcome;
-use crate::shrink::{earliest_horizon, search_up_to};
-use crate::timeline::{Bar, Timeline, Typesetter, gap_legend, gaps};
-use crate::{Limits, Options, Violation};
+use crate::shrink::search_up_to;
+use crate::timeline::{Bar, Timeline, gap_legend, gaps};
+use crate::{Limits, Violation};
 use std::collections::HashMap;
-use std::sync::{Mutex, OnceLock};
 
 /// The maximum number of operations to draw.
 const MOST_DRAWN: usize = 10;
 /// A word is rare if at most this many other calls have it.
 const MOST_RELATED: usize = 3;
-/// The step limit for finding the first impossible answer: about a second.
-const LOCATING_STEPS: u64 = 30_000_000;
 /// The maximum length of the text of an operation or an objection, in characters.
 const TEXT_LIMIT: usize = 200;
 
-/// A key that has no legal order.
-pub(super) struct IllegalKey {
-    key: Option<String>,
-    /// The lock only makes a report `Sync`.
-    calls: Mutex<Box<dyn DynCalls>>,
+/// A proof, with what is needed to draw it.
+pub(super) struct Drawing<'a> {
+    proof: &'a Proof,
+    /// All calls of the key.
+    calls: &'a dyn DynCalls,
     /// The client of each call of the whole history, by its index.
-    clients: Vec<u64>,
-    proof: OnceLock<String>,
+    clients: &'a [u64],
 }
 
 /// The part of a counterexample that is shown. Calls are identified by their places.
@@ -45,57 +39,38 @@ struct Selection {
     sentences: Vec<String>,
 }
 
-impl IllegalKey {
-    pub(super) fn new(key: Option<String>, calls: Box<dyn DynCalls>, clients: Vec<u64>) -> Self {
-        Self { key, calls: Mutex::new(calls), clients, proof: OnceLock::new() }
+impl<'a> Drawing<'a> {
+    pub(super) fn new(proved: &'a ProvedKey<'_>, clients: &'a [u64]) -> Self {
+        Self { proof: &proved.proof, calls: &*proved.calls, clients }
     }
 
-    /// Returns the counterexample as a drawing and sentences.
-    pub(super) fn proof(&self) -> &str {
-        self.proof.get_or_init(|| self.prove(&**lock_ignoring_poison(&self.calls)))
-    }
-
-    fn caller(&self, index: u64) -> String {
-        format!("c{}", self.clients[index as usize])
-    }
-
-    fn prove(&self, calls: &dyn DynCalls) -> String {
-        let paragraph = |text: &str| PlainText.hanging("  ", text);
+    /// Returns the counterexample as a timeline and sentences.
+    pub(super) fn text(&self) -> String {
+        let Self { proof: Proof { violation, horizon }, calls, .. } = *self;
         let all: Vec<u32> = (0..calls.len() as u32).collect();
-        let label = |index| Some(self.caller(index));
-        let options = Options { label: &label, ..default_options() };
-        let mut history = KeyHistory::new(self.key.clone(), calls.subset(&all, u64::MAX));
-        let mut budget = Budget::new(options.limits, options.stop);
-        let violation = match decide(&mut history, &options, &mut budget) {
-            Decision::Invalid { violation, .. } => violation,
-            Decision::Unknown(unknown) => {
-                return paragraph(&format!("No counterexample: {}.", unknown.reason));
-            }
-            Decision::Valid { .. } | Decision::Unproven => {
-                return paragraph("A second check found a legal order. Is the spec deterministic?");
-            }
-        };
-
         let is_needed =
             |place: &u32| violation.operations.binary_search(&calls.index(*place)).is_ok();
-        let needed: Vec<u32> = all.into_iter().filter(is_needed).collect();
+        let needed: Vec<u32> = all.iter().copied().filter(is_needed).collect();
         let shown = if needed.len() <= MOST_DRAWN {
-            whole(calls, &needed, &violation)
+            whole(calls, &needed, violation)
         } else if violation.earlier.is_some() {
             // These calls are illegal only after the earlier ones.
-            ending(calls, &history.places(), &needed)
+            ending(calls, &all, &needed, *horizon)
         } else {
-            ending(calls, &needed, &needed)
+            ending(calls, &needed, &needed, *horizon)
         };
 
         let mut caption = format!(
             "Counterexample: {} of {}{}",
             needed.len(),
             count(self.clients.len()),
-            on_key(self.key.as_deref())
+            on_key(violation.key.as_deref())
         );
         if shown.places.len() < needed.len() {
             caption += &format!("; {} are drawn", shown.places.len());
+        }
+        if violation.is_unconfirmed {
+            caption += "; a second search could not confirm it";
         }
         let mut lines = vec![paragraph(&caption)];
         lines.extend(self.timeline(calls, &shown).draw(&PlainText));
@@ -112,7 +87,7 @@ impl IllegalKey {
             let outcome = if span.end.is_some() { "" } else { ", outcome unknown" };
             let objection = shown.objections.iter().find(|(marked, _)| *marked == place);
             Bar {
-                caller: self.caller(calls.index(place)),
+                caller: format!("c{}", self.clients[calls.index(place) as usize]),
                 text: shortened(&calls.describe(place)) + outcome,
                 objection: objection.map(|(_, objection)| shortened(objection)),
                 start: span.start - origin,
@@ -153,10 +128,18 @@ fn whole(calls: &dyn DynCalls, needed: &[u32], violation: &Violation) -> Selecti
 }
 
 /// Shows the first impossible answer of a long counterexample, the calls that are related to it, and
-/// those that were active last before it. Shows the last calls if the answer cannot be found among `illegal`.
-fn ending(calls: &dyn DynCalls, illegal: &[u32], needed: &[u32]) -> Selection {
-    let found = first_impossible(calls, illegal).filter(|(culprit, ..)| needed.contains(culprit));
-    let Some((culprit, end, objection)) = found else {
+/// those that were active last before it. That answer came at `horizon`. Shows the last calls if
+/// the answer is not known. The calls `illegal` have no legal order.
+fn ending(
+    calls: &dyn DynCalls,
+    illegal: &[u32],
+    needed: &[u32],
+    horizon: Option<u64>,
+) -> Selection {
+    let is_last = |place: &u32| horizon.is_some() && calls.span(*place as usize).end == horizon;
+    let last: Vec<u32> = needed.iter().copied().filter(is_last).collect();
+    // Of several answers at one time, none can be blamed.
+    let (&[culprit], Some(end)) = (&last[..], horizon) else {
         return Selection {
             places: needed[needed.len() - MOST_DRAWN..].to_vec(),
             objections: Vec::new(),
@@ -176,6 +159,8 @@ fn ending(calls: &dyn DynCalls, illegal: &[u32], needed: &[u32]) -> Selection {
     places.truncate(MOST_DRAWN);
     places.sort_unstable();
 
+    let objection = objection(calls, illegal, culprit, end)
+        .unwrap_or_else(|| "no legal order gives this answer".to_owned());
     let sentence = "The answers before the marked one have a legal order. With it, they have none.";
     Selection {
         places,
@@ -203,42 +188,17 @@ fn related(calls: &dyn DynCalls, places: &[u32], culprit: u32) -> Vec<u32> {
     users.into_values().filter(|users| users.len() <= MOST_RELATED).flatten().collect()
 }
 
-/// Returns the call whose answer first makes these calls illegal, its end, and an objection to it.
-fn first_impossible(calls: &dyn DynCalls, illegal: &[u32]) -> Option<(u32, u64, String)> {
+/// Says why `culprit` cannot follow a legal order of the answers of `illegal` before the time `end`.
+fn objection(calls: &dyn DynCalls, illegal: &[u32], culprit: u32, end: u64) -> Option<String> {
+    let culprit = illegal.binary_search(&culprit).ok()? as u32;
     let history = &mut KeyHistory::new(None, calls.subset(illegal, u64::MAX));
-    let limits = Limits { steps: LOCATING_STEPS, ..Limits::default() };
-    let mut budget = Budget::new(limits, &|| false);
-    history.compute_effects(&mut budget).ok()?;
-    history.compute_open_effects(&mut budget).ok()?;
-
-    let (end, is_earliest) = earliest_horizon(history, None, &mut budget);
-    let last: Vec<u32> = history
-        .places()
-        .into_iter()
-        .filter(|place| history.span(*place).end == Some(end))
-        .collect();
-    // Of several answers at one time, none can be blamed.
-    let [culprit] = last[..] else { return None };
-    if !is_earliest {
+    compute_all_effects(history);
+    let limits = Limits { steps: CONFIRMING_STEPS, ..Limits::default() };
+    let budget = &mut Budget::new(limits, &|| false);
+    let SearchOutcome::Legal(order) = search_up_to(history, end.checked_sub(1)?, budget) else {
         return None;
-    }
+    };
 
-    let objection =
-        match end.checked_sub(1).map(|before| search_up_to(history, before, &mut budget)) {
-            Some(SearchOutcome::Legal(order)) => objection_after(history, &order, culprit, end),
-            _ => None,
-        };
-    let objection = objection.unwrap_or_else(|| "no legal order gives this answer".to_owned());
-    Some((illegal[culprit as usize], end, objection))
-}
-
-/// Says why `culprit` cannot follow `order`, which is legal for the answers before the time `end`.
-fn objection_after(
-    history: &KeyHistory<'_>,
-    order: &[u32],
-    culprit: u32,
-    end: u64,
-) -> Option<String> {
     let mut space = history.calls.state_space(1);
     let mut state = 0;
     for &place in order.iter().take_while(|place| **place != culprit) {

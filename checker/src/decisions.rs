@@ -1,0 +1,286 @@
+//! The two phases of every check: [`decide`] the keys, and then [`Decisions::prove`] those that
+//! are illegal.
+//!
+//! The keys are decided on a few threads, in rounds with growing step limits, so that a hard key
+//! does not delay the violation of an easier one. The first illegal key ends this phase, because
+//! it settles the verdict. A key that uses up its budget, or whose check panics, is unknown, and
+//! the other keys keep their verdicts.
+//!
+//! A proof may take a thousand times as long as the decision, and a user reads only one. So the
+//! remaining keys get one limited attempt, and the smallest conflict is proved first. Once a
+//! counterexample is confirmed, the others get only a brief second search.
+
+use crate::budget::{Budget, Halt, Limits, MemoryPool, Reservation};
+use crate::key::{DynCalls, KeyHistory};
+use crate::proof::{self, CONFIRMING_STEPS, Conflict, Proof};
+use crate::route::{self, Decision};
+use crate::threads::map_on_threads;
+use crate::{CheckResult, Options, Order, Part, UnknownKey};
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The step limit of the first attempt at a key. It amounts to about 10 ms.
+const FIRST_STEPS: u64 = 300_000;
+/// The extra steps per call in the first attempt. They are enough for the fast algorithms, but not
+/// always for a search.
+const STEPS_PER_CALL: u64 = 60;
+/// The step limit of the second search once another counterexample is confirmed: under 1 ms.
+const BRIEF_STEPS: u64 = 10_000;
+/// How many counterexamples get the full second search, if it confirms none of them.
+const MOST_FULL_PROOFS: usize = 3;
+
+/// How many steps an attempt at a key may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Round {
+    First,
+    Second,
+    /// Only the limit of the whole check applies.
+    Last,
+}
+
+impl Round {
+    fn steps(self, size: usize) -> u64 {
+        let first = FIRST_STEPS + STEPS_PER_CALL * size as u64;
+        match self {
+            Self::First => first,
+            Self::Second => 16 * first,
+            Self::Last => u64::MAX,
+        }
+    }
+}
+
+/// Builds the calls of the key with this name.
+pub(crate) type Load<'k> = Box<dyn FnOnce(Option<&str>) -> Box<dyn DynCalls + 'k> + Send + 'k>;
+
+/// What is known about the keys of a history.
+#[derive(Default)]
+pub(crate) struct Decisions<'k> {
+    /// The valid and the unknown keys, and the violations that are proved.
+    pub(crate) result: CheckResult,
+    /// The illegal keys that have no proof yet.
+    illegal: Vec<IllegalKey<'k>>,
+    /// The keys that need another attempt.
+    pending: Vec<Part<Load<'k>>>,
+    /// The memory of the calls that are kept between attempts counts against the limit.
+    pool: Arc<MemoryPool>,
+}
+
+struct IllegalKey<'k> {
+    key: Option<String>,
+    calls: Box<dyn DynCalls + 'k>,
+    conflict: Conflict,
+}
+
+/// A proof, with all calls of its key.
+pub(crate) struct ProvedKey<'k> {
+    pub(crate) proof: Proof,
+    pub(crate) calls: Box<dyn DynCalls + 'k>,
+}
+
+/// The end of one attempt at a key.
+enum Attempt<'k> {
+    Valid { key: Option<String>, by: &'static str, order: Option<Vec<u64>> },
+    Illegal(IllegalKey<'k>),
+    Unknown(UnknownKey),
+    Postponed(Part<Load<'k>>),
+}
+
+/// What an attempt does about the violation of another key.
+#[derive(Clone, Copy)]
+enum Violations<'a> {
+    /// No key is illegal yet. The attempt is postponed as soon as this flag says that one is.
+    Awaited(&'a AtomicBool),
+    /// Some key is illegal, so this attempt is the last.
+    Known,
+}
+
+/// Decides keys until one is illegal. This function is not generic, so it is compiled once for all
+/// specs.
+pub(crate) fn decide<'k>(mut keys: Vec<Part<Load<'k>>>, options: &Options<'_>) -> Decisions<'k> {
+    keys.sort_by(|a, b| b.size.cmp(&a.size).then_with(|| a.key.cmp(&b.key)));
+    let result = CheckResult { partitions: keys.len(), ..CheckResult::default() };
+    let mut decisions = Decisions { result, pending: keys, ..Decisions::default() };
+
+    let has_failed = AtomicBool::new(false);
+    for round in [Round::First, Round::Second, Round::Last] {
+        // A key delays no other if each has a thread.
+        let has_own_thread = decisions.pending.len() <= options.threads.max(1);
+        let round = if has_own_thread { Round::Last } else { round };
+        decisions.play(round, Violations::Awaited(&has_failed), options);
+        if decisions.has_illegal_key() {
+            break;
+        }
+    }
+    decisions
+}
+
+impl<'k> Decisions<'k> {
+    pub(crate) fn has_illegal_key(&self) -> bool {
+        !self.illegal.is_empty()
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.result.valid == self.result.partitions
+    }
+
+    /// Proves every illegal key.
+    pub(crate) fn prove(mut self, options: &Options<'_>) -> CheckResult {
+        let proved = self.prove_smallest(Round::Second, options);
+        self.result.violations.extend(proved.into_iter().map(|key| key.proof.violation));
+
+        let prove_briefly = |key: IllegalKey<'k>| {
+            key.prove(BRIEF_STEPS, options).map(|proved| proved.proof.violation)
+        };
+        for proved in map_on_threads(self.illegal, options.threads, &prove_briefly) {
+            match proved {
+                Ok(violation) => self.result.violations.push(violation),
+                Err(unknown) => self.result.unknown.push(unknown),
+            }
+        }
+
+        for violation in &self.result.violations {
+            *self.result.algorithms.entry(violation.by).or_default() += 1;
+        }
+        self.result.conclude();
+        self.result
+    }
+
+    /// Gives the undecided keys one more `round`, and proves the smallest conflicts until one is
+    /// confirmed.
+    pub(crate) fn prove_smallest(
+        &mut self,
+        round: Round,
+        options: &Options<'_>,
+    ) -> Vec<ProvedKey<'k>> {
+        self.play(round, Violations::Known, options);
+        self.illegal.sort_by(|a, b| (b.conflict.size(), &b.key).cmp(&(a.conflict.size(), &a.key)));
+
+        let mut proofs = Vec::new();
+        while let Some(smallest) = self.illegal.pop() {
+            match smallest.prove(CONFIRMING_STEPS, options) {
+                Ok(proved) => {
+                    let is_confirmed = !proved.proof.violation.is_unconfirmed;
+                    proofs.push(proved);
+                    if is_confirmed || proofs.len() == MOST_FULL_PROOFS {
+                        break;
+                    }
+                }
+                Err(unknown) => self.result.unknown.push(unknown),
+            }
+        }
+        proofs
+    }
+
+    /// Makes one attempt at each pending key.
+    fn play(&mut self, round: Round, violations: Violations<'_>, options: &Options<'_>) {
+        let pending = std::mem::take(&mut self.pending);
+        let work = |key| attempt(key, round, violations, &self.pool, options);
+        for attempt in map_on_threads(pending, options.threads, &work) {
+            match attempt {
+                Attempt::Valid { key, by, order } => {
+                    self.result.valid += 1;
+                    *self.result.algorithms.entry(by).or_default() += 1;
+                    self.result.orders.extend(order.map(|operations| Order { key, operations }));
+                }
+                Attempt::Illegal(key) => self.illegal.push(key),
+                Attempt::Unknown(unknown) => self.result.unknown.push(unknown),
+                Attempt::Postponed(key) => self.pending.push(key),
+            }
+        }
+    }
+}
+
+/// Tries to decide one key with the steps of a `round`.
+fn attempt<'k>(
+    part: Part<Load<'k>>,
+    round: Round,
+    violations: Violations<'_>,
+    pool: &Arc<MemoryPool>,
+    options: &Options<'_>,
+) -> Attempt<'k> {
+    let is_overtaken =
+        || matches!(violations, Violations::Awaited(flag) if flag.load(Ordering::Relaxed));
+    if is_overtaken() {
+        return Attempt::Postponed(part);
+    }
+
+    let Part { key, size, calls: load } = part;
+    let limits = Limits { steps: round.steps(size).min(options.limits.steps), ..options.limits };
+    let stop = || is_overtaken() || (options.stop)();
+    let mut budget = Budget::with_pool(limits, &stop, pool);
+    let decided = catching_panics(key.as_deref(), || {
+        let mut calls = load(key.as_deref());
+        calls.sort();
+        let reservation = Reservation::new(pool, calls.bytes());
+        let mut history = KeyHistory::new(key.clone(), calls);
+        let decision = route::decide(&mut history, options, &mut budget);
+        Ok((decision, history.into_calls(), reservation))
+    });
+    let (decision, calls, reservation) = match decided {
+        Ok(decided) => decided,
+        Err(unknown) => return Attempt::Unknown(unknown),
+    };
+
+    let unknown = match decision {
+        Decision::Valid { by, order } => return Attempt::Valid { key, by, order },
+        Decision::Illegal(conflict) => {
+            if let Violations::Awaited(flag) = violations {
+                flag.store(true, Ordering::Relaxed);
+            }
+            return Attempt::Illegal(IllegalKey { key, calls, conflict });
+        }
+        Decision::Unknown(unknown) => unknown,
+    };
+
+    let has_more_steps = limits.steps < options.limits.steps;
+    match violations {
+        // Memory may be free again in a later round.
+        Violations::Awaited(_) if has_more_steps || is_overtaken() => {
+            let load: Load<'k> = Box::new(move |_| {
+                drop(reservation);
+                calls
+            });
+            Attempt::Postponed(Part { key, size, calls: load })
+        }
+        Violations::Known if has_more_steps && unknown.halt == Some(Halt::Steps) => {
+            let reason = budget.explain(Halt::Violated);
+            Attempt::Unknown(UnknownKey { halt: Some(Halt::Violated), reason, ..unknown })
+        }
+        Violations::Awaited(_) | Violations::Known => Attempt::Unknown(unknown),
+    }
+}
+
+impl<'k> IllegalKey<'k> {
+    fn prove(self, steps: u64, options: &Options<'_>) -> Result<ProvedKey<'k>, UnknownKey> {
+        let Self { key, calls, conflict } = self;
+        catching_panics(key.as_deref(), || {
+            let mut history = KeyHistory::new(key.clone(), calls);
+            let proof = proof::prove(&mut history, conflict, steps, options)?;
+            Ok(ProvedKey { proof, calls: history.into_calls() })
+        })
+    }
+}
+
+/// The payload of a panic that says by itself what has panicked.
+pub(crate) struct ExplainedPanic(pub(crate) String);
+
+/// Runs `work`. If it panics, the key is unknown.
+fn catching_panics<T>(
+    key: Option<&str>,
+    work: impl FnOnce() -> Result<T, UnknownKey>,
+) -> Result<T, UnknownKey> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+        let reason = match panic.downcast::<ExplainedPanic>() {
+            Ok(explained) => explained.0,
+            Err(panic) => format!("the check panicked: {}", panic_message(&*panic)),
+        };
+        Err(UnknownKey::after_bug(key.map(str::to_owned), reason))
+    })
+}
+
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}
