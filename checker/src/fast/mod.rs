@@ -20,6 +20,7 @@ pub(crate) mod lock;
 mod lookup;
 pub(crate) mod queue;
 pub(crate) mod set;
+pub(crate) mod stack;
 pub(crate) mod string;
 pub(crate) mod unordered_queue;
 pub(crate) mod zones;

@@ -8,6 +8,7 @@ pub mod member;
 pub mod queue;
 pub mod register;
 pub mod set;
+pub mod stack;
 pub mod string;
 mod text;
 pub mod unordered_queue;

@@ -158,6 +158,7 @@ subjects! {
     queue: crate::specs::queue::Queue<u8>, super::subjects::queue::Queues;
     unordered_queue: crate::specs::unordered_queue::UnorderedQueue<u8>,
         super::subjects::unordered_queue::UnorderedQueues;
+    stack: crate::specs::stack::Stack<u8>, super::subjects::stack::Stacks;
     counter: crate::specs::counter::Counter, super::subjects::counter::Counters;
     set: crate::specs::set::Set<u8>, super::subjects::set::Sets;
     member: crate::specs::member::Member, super::subjects::member::Members;

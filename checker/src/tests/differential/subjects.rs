@@ -10,6 +10,7 @@ pub(crate) mod member;
 pub(crate) mod queue;
 pub(crate) mod register;
 pub(crate) mod set;
+pub(crate) mod stack;
 pub(crate) mod string;
 pub(crate) mod transactions;
 pub(crate) mod unordered_queue;

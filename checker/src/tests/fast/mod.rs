@@ -8,6 +8,7 @@ mod lock;
 mod queue;
 mod repeated;
 pub(super) mod set;
+mod stack;
 mod string;
 
 use super::replay::assert_order;
