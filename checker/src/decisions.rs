@@ -6,9 +6,10 @@
 //! it settles the verdict. A key that uses up its budget, or whose check panics, is unknown, and
 //! the other keys keep their verdicts.
 //!
-//! A proof may take a thousand times as long as the decision, and a user reads only one. So the
-//! remaining keys get one limited attempt, and the smallest conflict is proved first. Once a
-//! counterexample is confirmed, the others get only a brief second search.
+//! To confirm a long counterexample may take a thousand times as long as to decide its key, and a
+//! user reads only one. So the remaining keys get one limited attempt, and each counterexample gets
+//! a brief second search. The smallest confirmed counterexample is shown. Only if there is none does
+//! the smallest get the full second search.
 
 use crate::budget::{Budget, Halt, Limits, MemoryPool, Reservation};
 use crate::key::{DynCalls, KeyHistory};
@@ -26,14 +27,16 @@ const FIRST_STEPS: u64 = 300_000;
 /// The extra steps per call in the first attempt. They are enough for the fast algorithms, but not
 /// always for a search.
 const STEPS_PER_CALL: u64 = 60;
-/// The step limit of the second search once another counterexample is confirmed: under 1 ms.
-const BRIEF_STEPS: u64 = 10_000;
-/// How many counterexamples get the full second search, if it confirms none of them.
-const MOST_FULL_PROOFS: usize = 3;
+/// The step limit of a brief second search. It amounts to less than 1 ms.
+const BRIEF_STEPS: u64 = 5_000;
+/// How many conflicts are tried if only one counterexample is wanted.
+const MOST_CANDIDATES: usize = 10;
 
 /// How many steps an attempt at a key may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Round {
+enum Round {
+    /// Too short for most searches.
+    Linear,
     First,
     Second,
     /// Only the limit of the whole check applies.
@@ -42,8 +45,10 @@ pub(crate) enum Round {
 
 impl Round {
     fn steps(self, size: usize) -> u64 {
-        let first = FIRST_STEPS + STEPS_PER_CALL * size as u64;
+        let linear = STEPS_PER_CALL * size as u64;
+        let first = FIRST_STEPS + linear;
         match self {
+            Self::Linear => linear,
             Self::First => first,
             Self::Second => 16 * first,
             Self::Last => u64::MAX,
@@ -77,6 +82,7 @@ struct IllegalKey<'k> {
 pub(crate) struct ProvedKey<'k> {
     pub(crate) proof: Proof,
     pub(crate) calls: Box<dyn DynCalls + 'k>,
+    conflict: Conflict,
 }
 
 /// The end of one attempt at a key.
@@ -125,52 +131,75 @@ impl<'k> Decisions<'k> {
         self.result.valid == self.result.partitions
     }
 
-    /// Proves every illegal key.
+    /// Decides the keys that need little effort, and proves every illegal key.
     pub(crate) fn prove(mut self, options: &Options<'_>) -> CheckResult {
-        let proved = self.prove_smallest(Round::Second, options);
-        self.result.violations.extend(proved.into_iter().map(|key| key.proof.violation));
+        self.play(Round::Second, Violations::Known, options);
+        let steps = self.confirming_steps();
+        let illegal = std::mem::take(&mut self.illegal);
+        let proofs = map_on_threads(illegal, options.threads, &|key| key.prove(steps, options));
 
-        let prove_briefly = |key: IllegalKey<'k>| {
-            key.prove(BRIEF_STEPS, options).map(|proved| proved.proof.violation)
-        };
-        for proved in map_on_threads(self.illegal, options.threads, &prove_briefly) {
-            match proved {
-                Ok(violation) => self.result.violations.push(violation),
-                Err(unknown) => self.result.unknown.push(unknown),
-            }
-        }
-
-        for violation in &self.result.violations {
-            *self.result.algorithms.entry(violation.by).or_default() += 1;
+        for ProvedKey { proof, .. } in self.confirm_one(proofs, steps, options) {
+            *self.result.algorithms.entry(proof.violation.by).or_default() += 1;
+            self.result.violations.push(proof.violation);
         }
         self.result.conclude();
         self.result
     }
 
-    /// Gives the undecided keys one more `round`, and proves the smallest conflicts until one is
-    /// confirmed.
-    pub(crate) fn prove_smallest(
-        &mut self,
-        round: Round,
-        options: &Options<'_>,
-    ) -> Vec<ProvedKey<'k>> {
-        self.play(round, Violations::Known, options);
-        self.illegal.sort_by(|a, b| (b.conflict.size(), &b.key).cmp(&(a.conflict.size(), &a.key)));
+    /// Proves the smallest conflicts until one has a good counterexample. Returns the best.
+    pub(crate) fn prove_one(&mut self, options: &Options<'_>) -> Option<ProvedKey<'k>> {
+        self.play(Round::Linear, Violations::Known, options);
+        let steps = self.confirming_steps();
+        let mut illegal = std::mem::take(&mut self.illegal);
+        illegal.sort_by(|a, b| (a.conflict.size(), &a.key).cmp(&(b.conflict.size(), &b.key)));
 
         let mut proofs = Vec::new();
-        while let Some(smallest) = self.illegal.pop() {
-            match smallest.prove(CONFIRMING_STEPS, options) {
-                Ok(proved) => {
-                    let is_confirmed = !proved.proof.violation.is_unconfirmed;
-                    proofs.push(proved);
-                    if is_confirmed || proofs.len() == MOST_FULL_PROOFS {
-                        break;
-                    }
+        for key in illegal.into_iter().take(MOST_CANDIDATES) {
+            let proved = key.prove(steps, options);
+            let is_good = proved.as_ref().is_ok_and(|proved| proved.proof.is_good());
+            proofs.push(proved);
+            if is_good {
+                break;
+            }
+        }
+        self.confirm_one(proofs, steps, options).into_iter().next()
+    }
+
+    /// Returns the step limit for the second search of each illegal key.
+    fn confirming_steps(&self) -> u64 {
+        if self.illegal.len() == 1 { CONFIRMING_STEPS } else { BRIEF_STEPS }
+    }
+
+    /// Sorts `proofs`, with the smallest confirmed one first. If their second searches of so many
+    /// `steps` have confirmed none, the smallest gets the full search.
+    fn confirm_one(
+        &mut self,
+        proofs: Vec<Result<ProvedKey<'k>, UnknownKey>>,
+        steps: u64,
+        options: &Options<'_>,
+    ) -> Vec<ProvedKey<'k>> {
+        let mut proved = Vec::new();
+        for proof in proofs {
+            match proof {
+                Ok(key) => proved.push(key),
+                Err(unknown) => self.result.unknown.push(unknown),
+            }
+        }
+        proved.sort_by(|a, b| a.proof.violation.rank().cmp(&b.proof.violation.rank()));
+
+        let is_unconfirmed = |key: &ProvedKey<'_>| key.proof.violation.is_unconfirmed;
+        while steps < CONFIRMING_STEPS && proved.first().is_some_and(is_unconfirmed) {
+            let ProvedKey { proof, calls, conflict } = proved.remove(0);
+            let key = IllegalKey { key: proof.violation.key, calls, conflict };
+            match key.prove(CONFIRMING_STEPS, options) {
+                Ok(smallest) => {
+                    proved.insert(0, smallest);
+                    break;
                 }
                 Err(unknown) => self.result.unknown.push(unknown),
             }
         }
-        proofs
+        proved
     }
 
     /// Makes one attempt at each pending key.
@@ -257,8 +286,8 @@ impl<'k> IllegalKey<'k> {
         let Self { key, calls, conflict } = self;
         catching_panics(key.as_deref(), || {
             let mut history = KeyHistory::new(key.clone(), calls);
-            let proof = proof::prove(&mut history, conflict, steps, options)?;
-            Ok(ProvedKey { proof, calls: history.into_calls() })
+            let proof = proof::prove(&mut history, conflict.clone(), steps, options)?;
+            Ok(ProvedKey { proof, calls: history.into_calls(), conflict })
         })
     }
 }

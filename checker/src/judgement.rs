@@ -102,6 +102,13 @@ pub struct Violation {
     pub sentences: Vec<String>,
 }
 
+impl Violation {
+    /// Returns the key by which violations are sorted. The smallest confirmed one comes first.
+    pub(crate) fn rank(&self) -> (bool, usize, &[u64]) {
+        (self.is_unconfirmed, self.operations.len(), &self.operations)
+    }
+}
+
 /// A summary of the operations that came before a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Earlier {
@@ -165,10 +172,7 @@ impl CheckResult {
     pub(crate) fn conclude(&mut self) {
         self.unknown.sort_by(|a, b| a.key.cmp(&b.key));
         self.orders.sort_by(|a, b| a.key.cmp(&b.key));
-        // The smallest confirmed counterexample comes first.
-        self.violations.sort_by_key(|violation| {
-            (violation.is_unconfirmed, violation.operations.len(), violation.operations.clone())
-        });
+        self.violations.sort_by(|a, b| a.rank().cmp(&b.rank()));
         if !self.violations.is_empty() {
             self.ruling = Verdict::Invalid;
         } else if !self.unknown.is_empty() {

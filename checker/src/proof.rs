@@ -32,6 +32,7 @@ const MOST_CUTS: usize = 24;
 const MOST_READABLE: usize = 10;
 
 /// What an algorithm knows about a key that it has found illegal.
+#[derive(Clone)]
 pub(crate) struct Conflict {
     /// The name of the algorithm.
     pub(crate) by: &'static str,
@@ -41,6 +42,7 @@ pub(crate) struct Conflict {
 }
 
 /// The calls that an algorithm blames, by their places.
+#[derive(Clone)]
 pub(crate) enum Evidence {
     /// The calls in conflict, with their dependencies.
     Specialised(Vec<u32>),
@@ -72,8 +74,17 @@ pub(crate) struct Proof {
     pub(crate) horizon: Option<u64>,
 }
 
+impl Proof {
+    /// Returns whether it is not worth looking for a better counterexample on another key. That of
+    /// the search is seldom short, and takes long to build.
+    pub(crate) fn is_good(&self) -> bool {
+        let Violation { is_unconfirmed, operations, by, .. } = &self.violation;
+        !is_unconfirmed && (operations.len() <= MOST_READABLE || *by == SEARCH)
+    }
+}
+
 /// Builds, confirms and explains the counterexample of a conflict. `confirming_steps` limits the
-/// second search, and the search for the explanation.
+/// second search.
 ///
 /// # Errors
 /// The key is unknown if the second search finds the counterexample legal.
@@ -287,6 +298,8 @@ impl Prover<'_> {
             is_confirmed = found == SearchOutcome::Illegal;
         }
 
+        // What is too hard to confirm is too hard to explain in full.
+        let limits = if is_confirmed { self.options.limits } else { limits };
         let explained =
             explain(history, self.by, counterexample, &Options { limits, ..*self.options });
         let violation = Violation { is_unconfirmed: !is_confirmed, ..explained };

@@ -11,7 +11,7 @@ use crate::explain::why;
 use crate::key::{DynCalls, KeyHistory};
 use crate::proof::{CONFIRMING_STEPS, Proof, compute_all_effects};
 use crate::search::SearchOutcome;
-use crate::shrink::search_up_to;
+use crate::shrink::{earliest_horizon, search_up_to};
 use crate::timeline::{Bar, Timeline, gap_legend, gaps};
 use crate::{Limits, Violation};
 use std::collections::HashMap;
@@ -128,18 +128,14 @@ fn whole(calls: &dyn DynCalls, needed: &[u32], violation: &Violation) -> Selecti
 }
 
 /// Shows the first impossible answer of a long counterexample, the calls that are related to it, and
-/// those that were active last before it. That answer came at `horizon`. Shows the last calls if
-/// the answer is not known. The calls `illegal` have no legal order.
+/// those that were active last before it. Shows the last calls if that answer is not found.
 fn ending(
     calls: &dyn DynCalls,
     illegal: &[u32],
     needed: &[u32],
     horizon: Option<u64>,
 ) -> Selection {
-    let is_last = |place: &u32| horizon.is_some() && calls.span(*place as usize).end == horizon;
-    let last: Vec<u32> = needed.iter().copied().filter(is_last).collect();
-    // Of several answers at one time, none can be blamed.
-    let (&[culprit], Some(end)) = (&last[..], horizon) else {
+    let Some((culprit, end, objection)) = first_impossible(calls, illegal, needed, horizon) else {
         return Selection {
             places: needed[needed.len() - MOST_DRAWN..].to_vec(),
             objections: Vec::new(),
@@ -159,8 +155,6 @@ fn ending(
     places.truncate(MOST_DRAWN);
     places.sort_unstable();
 
-    let objection = objection(calls, illegal, culprit, end)
-        .unwrap_or_else(|| "no legal order gives this answer".to_owned());
     let sentence = "The answers before the marked one have a legal order. With it, they have none.";
     Selection {
         places,
@@ -188,17 +182,43 @@ fn related(calls: &dyn DynCalls, places: &[u32], culprit: u32) -> Vec<u32> {
     users.into_values().filter(|users| users.len() <= MOST_RELATED).flatten().collect()
 }
 
-/// Says why `culprit` cannot follow a legal order of the answers of `illegal` before the time `end`.
-fn objection(calls: &dyn DynCalls, illegal: &[u32], culprit: u32, end: u64) -> Option<String> {
-    let culprit = illegal.binary_search(&culprit).ok()? as u32;
+/// Returns the call of the counterexample `needed` whose answer first makes the calls `illegal`
+/// illegal, its end, and an objection to it. That end is the `horizon`, if the proof knows it.
+fn first_impossible(
+    calls: &dyn DynCalls,
+    illegal: &[u32],
+    needed: &[u32],
+    horizon: Option<u64>,
+) -> Option<(u32, u64, String)> {
     let history = &mut KeyHistory::new(None, calls.subset(illegal, u64::MAX));
     compute_all_effects(history);
     let limits = Limits { steps: CONFIRMING_STEPS, ..Limits::default() };
     let budget = &mut Budget::new(limits, &|| false);
-    let SearchOutcome::Legal(order) = search_up_to(history, end.checked_sub(1)?, budget) else {
-        return None;
-    };
+    let end = horizon.or_else(|| {
+        let (end, is_earliest) = earliest_horizon(history, None, budget);
+        is_earliest.then_some(end)
+    })?;
 
+    let is_last = |place: &u32| calls.span(*place as usize).end == Some(end);
+    let last: Vec<u32> = needed.iter().copied().filter(is_last).collect();
+    // Of several answers at one time, none can be blamed.
+    let [culprit] = last[..] else { return None };
+
+    let place = illegal.binary_search(&culprit).ok()? as u32;
+    let objection = match end.checked_sub(1).map(|before| search_up_to(history, before, budget)) {
+        Some(SearchOutcome::Legal(order)) => objection_after(history, &order, place, end),
+        _ => None,
+    };
+    Some((culprit, end, objection.unwrap_or_else(|| "no legal order gives this answer".to_owned())))
+}
+
+/// Says why `culprit` cannot follow `order`, which is legal for the answers before the time `end`.
+fn objection_after(
+    history: &KeyHistory<'_>,
+    order: &[u32],
+    culprit: u32,
+    end: u64,
+) -> Option<String> {
     let mut space = history.calls.state_space(1);
     let mut state = 0;
     for &place in order.iter().take_while(|place| **place != culprit) {

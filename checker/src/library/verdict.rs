@@ -5,7 +5,7 @@ use super::operation::Processes;
 use super::text::{count, on_key, paragraph};
 use super::{Operation, Report};
 use crate::across_keys::decide_across_keys;
-use crate::decisions::{Decisions, Round, decide};
+use crate::decisions::{Decisions, decide};
 use crate::linearizable::{erase_part, split_by_key};
 use crate::route::SEARCH;
 use crate::{
@@ -122,9 +122,7 @@ fn report(decisions: Decisions<'static>, facts: Facts, open: usize) -> Report {
 fn counterexample(mut decisions: Decisions<'static>, facts: &Facts) -> Vec<String> {
     let label = |index| Some(format!("c{}", facts.clients[index as usize]));
     let options = Options { label: &label, ..default_options(decisions.result.partitions) };
-    let proofs = decisions.prove_smallest(Round::First, &options);
-    let Some(proved) = proofs.into_iter().min_by_key(|key| key.proof.violation.is_unconfirmed)
-    else {
+    let Some(proved) = decisions.prove_one(&options) else {
         let disputed = decisions.result.unknown.last().expect("a key without a proof is unknown");
         return vec![paragraph(&format!("No counterexample: {}.", disputed.reason))];
     };

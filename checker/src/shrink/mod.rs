@@ -77,6 +77,7 @@ pub(crate) use earlier_calls::EarlierCalls;
 use result_cache::ResultCache;
 
 /// A counterexample that is sound, as the module documentation defines it.
+#[derive(Clone)]
 pub(crate) struct Counterexample {
     /// The calls, as ascending indexes into [`KeyHistory::calls`].
     pub(crate) calls: Vec<u32>,
@@ -253,7 +254,7 @@ fn shrink_end(
 
 /// Finds the earliest timestamp up to which the history is illegal. Returns it, and whether it is
 /// certainly the earliest.
-fn earliest_horizon(
+pub(crate) fn earliest_horizon(
     history: &KeyHistory<'_>,
     stuck: Option<u32>,
     budget: &mut Budget<'_>,

@@ -53,10 +53,11 @@ impl<T: Value> Spec for Stack<T> {
 
     fn describe(op: &Op<T>, ret: Option<&Ret<T>>) -> String {
         match (op, ret) {
-            (Op::Push(item), _) => format!("push {item}"),
+            (Op::Push(item), None | Some(Ret::Done)) => format!("push {item}"),
             (Op::Pop, Some(Ret::Item(Some(item)))) => format!("pop → {item}"),
             (Op::Pop, Some(Ret::Item(None))) => "pop → null".to_owned(),
-            (Op::Pop, _) => "pop".to_owned(),
+            (Op::Pop, None) => "pop".to_owned(),
+            (_, Some(other)) => format!("{} → {other:?}", Self::describe(op, None)),
         }
     }
 

@@ -231,6 +231,40 @@ fn a_key_that_panics_is_unknown_and_named_and_the_others_are_decided() {
     }
 }
 
+/// Returns 40 concurrent writes to `key`, and then two reads that disagree. The register algorithm needs
+/// only two of the writes for its proof.
+fn stale_read_in_a_crowd(key: &str, first: u64) -> Vec<Call<Keyed<Plain>>> {
+    let write = |n: u64| super::call(first + n, first + 100 + n, Op::Write(n as u8), Ret::Done);
+    let read = |at, value| super::call(first + at, first + at + 1, Op::Read, Ret::Value(value));
+    let calls = (0..40).map(write).chain([read(200, Some(1)), read(202, Some(2))]);
+    calls.map(|call| keyed(key, call)).collect()
+}
+
+#[test]
+fn every_illegal_key_gets_a_confirmed_counterexample() {
+    let calls = [stale_read_in_a_crowd("a", 0), stale_read_in_a_crowd("b", 1_000)].concat();
+    for threads in [1, 2] {
+        let judgement =
+            linearizable(&Keyed(EMPTY), calls.clone(), &Options { threads, ..options() });
+        let found = judgement.violations.iter().map(|it| (it.key.as_deref(), it.is_unconfirmed));
+        assert_eq!(Vec::from_iter(found), [(Some("a"), false), (Some("b"), false)]);
+    }
+}
+
+/// The algorithm blames all calls. They are illegal, but a search must try every order of the
+/// writes to see that.
+#[test]
+fn a_counterexample_says_if_it_is_too_hard_to_confirm() {
+    let judgement = |writes: u64| {
+        let write = |n: u64| super::call(n, 100 + n, Op::Write(n as u8), Ret::Done);
+        let mut calls: Vec<Call<Plain>> = (0..writes).map(write).collect();
+        calls.push(super::call(200, 201, Op::Read, Ret::Value(Some(99))));
+        linearizable::<AlwaysIllegal>(&AlwaysIllegal(EMPTY), retype(&calls), &options())
+    };
+    assert!(!judgement(3).violations[0].is_unconfirmed, "three writes have few orders");
+    assert!(judgement(60).violations[0].is_unconfirmed);
+}
+
 #[test]
 fn keys_do_not_see_each_other() {
     let calls: Vec<Call<Keyed<Register<u8>>>> = vec![

@@ -201,6 +201,7 @@ fn violation() -> Violation {
     Violation {
         key: Some("k17".to_owned()),
         exact: true,
+        unconfirmed: false,
         explanation: None,
         operations: vec![
             row(4, "c5", 2, "write 3", 8100, Some(8114)),
