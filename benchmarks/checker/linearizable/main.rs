@@ -19,7 +19,7 @@
 //! is not a failure. Measurements are valid only on an otherwise idle machine.
 //!
 //! The histories are in memory. Reading histories from files has its own benchmark
-//! (`cargo benchmark harness --bench from_file`). Memory use is only known on Linux.
+//! (`cargo benchmark reader`). Memory use is only known on Linux.
 
 mod child;
 mod clients;
