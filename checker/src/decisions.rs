@@ -7,8 +7,8 @@
 //! the other keys keep their verdicts.
 //!
 //! To confirm a long counterexample may take a thousand times as long as to decide its key, and a
-//! user reads only one. So the remaining keys get one limited attempt, and each counterexample gets
-//! a brief second search. The smallest confirmed counterexample is shown. Only if there is none does
+//! user reads only one. So the remaining keys get one limited attempt, and each long counterexample
+//! gets a brief second search. The smallest confirmed counterexample is shown. Only if there is none does
 //! the smallest get the full second search.
 
 use crate::budget::{Budget, Halt, Limits, MemoryPool, Reservation};
@@ -34,7 +34,7 @@ const MOST_CANDIDATES: usize = 10;
 
 /// How many steps an attempt at a key may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Round {
+enum Effort {
     /// Too short for most searches.
     Linear,
     First,
@@ -43,7 +43,7 @@ enum Round {
     Last,
 }
 
-impl Round {
+impl Effort {
     fn steps(self, size: usize) -> u64 {
         let linear = STEPS_PER_CALL * size as u64;
         let first = FIRST_STEPS + linear;
@@ -93,13 +93,13 @@ enum Attempt<'k> {
     Postponed(Part<Load<'k>>),
 }
 
-/// What an attempt does about the violation of another key.
+/// The phase of the check in which an attempt is made.
 #[derive(Clone, Copy)]
-enum Violations<'a> {
+enum Phase<'a> {
     /// No key is illegal yet. The attempt is postponed as soon as this flag says that one is.
-    Awaited(&'a AtomicBool),
+    Deciding(&'a AtomicBool),
     /// Some key is illegal, so this attempt is the last.
-    Known,
+    Proving,
 }
 
 /// Decides keys until one is illegal. This function is not generic, so it is compiled once for all
@@ -110,11 +110,11 @@ pub(crate) fn decide<'k>(mut keys: Vec<Part<Load<'k>>>, options: &Options<'_>) -
     let mut decisions = Decisions { result, pending: keys, ..Decisions::default() };
 
     let has_failed = AtomicBool::new(false);
-    for round in [Round::First, Round::Second, Round::Last] {
+    for effort in [Effort::First, Effort::Second, Effort::Last] {
         // A key delays no other if each has a thread.
         let has_own_thread = decisions.pending.len() <= options.threads.max(1);
-        let round = if has_own_thread { Round::Last } else { round };
-        decisions.play(round, Violations::Awaited(&has_failed), options);
+        let effort = if has_own_thread { Effort::Last } else { effort };
+        decisions.attempt_pending(effort, Phase::Deciding(&has_failed), options);
         if decisions.has_illegal_key() {
             break;
         }
@@ -133,12 +133,12 @@ impl<'k> Decisions<'k> {
 
     /// Decides the keys that need little effort, and proves every illegal key.
     pub(crate) fn prove(mut self, options: &Options<'_>) -> CheckResult {
-        self.play(Round::Second, Violations::Known, options);
-        let steps = self.confirming_steps();
-        let illegal = std::mem::take(&mut self.illegal);
-        let proofs = map_on_threads(illegal, options.threads, &|key| key.prove(steps, options));
+        // The known conflicts come first, because the other keys may use up the caller's time.
+        let mut proofs = self.prove_briefly(options);
+        self.attempt_pending(Effort::Second, Phase::Proving, options);
+        proofs.extend(self.prove_briefly(options));
 
-        for ProvedKey { proof, .. } in self.confirm_one(proofs, steps, options) {
+        for ProvedKey { proof, .. } in self.best_first(proofs, options) {
             *self.result.algorithms.entry(proof.violation.by).or_default() += 1;
             self.result.violations.push(proof.violation);
         }
@@ -148,34 +148,33 @@ impl<'k> Decisions<'k> {
 
     /// Proves the smallest conflicts until one has a good counterexample. Returns the best.
     pub(crate) fn prove_one(&mut self, options: &Options<'_>) -> Option<ProvedKey<'k>> {
-        self.play(Round::Linear, Violations::Known, options);
-        let steps = self.confirming_steps();
+        self.attempt_pending(Effort::Linear, Phase::Proving, options);
         let mut illegal = std::mem::take(&mut self.illegal);
         illegal.sort_by(|a, b| (a.conflict.size(), &a.key).cmp(&(b.conflict.size(), &b.key)));
 
         let mut proofs = Vec::new();
         for key in illegal.into_iter().take(MOST_CANDIDATES) {
-            let proved = key.prove(steps, options);
-            let is_good = proved.as_ref().is_ok_and(|proved| proved.proof.is_good());
+            let proved = key.prove(BRIEF_STEPS, options);
+            let is_final = proved.as_ref().is_ok_and(|proved| proved.proof.is_final());
             proofs.push(proved);
-            if is_good {
+            if is_final {
                 break;
             }
         }
-        self.confirm_one(proofs, steps, options).into_iter().next()
+        self.best_first(proofs, options).into_iter().next()
     }
 
-    /// Returns the step limit for the second search of each illegal key.
-    fn confirming_steps(&self) -> u64 {
-        if self.illegal.len() == 1 { CONFIRMING_STEPS } else { BRIEF_STEPS }
+    /// Proves the keys that are known to be illegal, each with a brief second search.
+    fn prove_briefly(&mut self, options: &Options<'_>) -> Vec<Result<ProvedKey<'k>, UnknownKey>> {
+        let illegal = std::mem::take(&mut self.illegal);
+        map_on_threads(illegal, options.threads, &|key| key.prove(BRIEF_STEPS, options))
     }
 
-    /// Sorts `proofs`, with the smallest confirmed one first. If their second searches of so many
-    /// `steps` have confirmed none, the smallest gets the full search.
-    fn confirm_one(
+    /// Sorts `proofs`, with the smallest confirmed one first. If none is confirmed, the smallest
+    /// gets the full second search. A key whose proof is refuted becomes unknown.
+    fn best_first(
         &mut self,
         proofs: Vec<Result<ProvedKey<'k>, UnknownKey>>,
-        steps: u64,
         options: &Options<'_>,
     ) -> Vec<ProvedKey<'k>> {
         let mut proved = Vec::new();
@@ -188,7 +187,8 @@ impl<'k> Decisions<'k> {
         proved.sort_by(|a, b| a.proof.violation.rank().cmp(&b.proof.violation.rank()));
 
         let is_unconfirmed = |key: &ProvedKey<'_>| key.proof.violation.is_unconfirmed;
-        while steps < CONFIRMING_STEPS && proved.first().is_some_and(is_unconfirmed) {
+        // The next proof takes the place of one that is refuted.
+        while proved.first().is_some_and(is_unconfirmed) {
             let ProvedKey { proof, calls, conflict } = proved.remove(0);
             let key = IllegalKey { key: proof.violation.key, calls, conflict };
             match key.prove(CONFIRMING_STEPS, options) {
@@ -203,9 +203,9 @@ impl<'k> Decisions<'k> {
     }
 
     /// Makes one attempt at each pending key.
-    fn play(&mut self, round: Round, violations: Violations<'_>, options: &Options<'_>) {
+    fn attempt_pending(&mut self, effort: Effort, phase: Phase<'_>, options: &Options<'_>) {
         let pending = std::mem::take(&mut self.pending);
-        let work = |key| attempt(key, round, violations, &self.pool, options);
+        let work = |key| attempt(key, effort, phase, &self.pool, options);
         for attempt in map_on_threads(pending, options.threads, &work) {
             match attempt {
                 Attempt::Valid { key, by, order } => {
@@ -221,23 +221,23 @@ impl<'k> Decisions<'k> {
     }
 }
 
-/// Tries to decide one key with the steps of a `round`.
+/// Tries to decide one key with this `effort`.
 fn attempt<'k>(
     part: Part<Load<'k>>,
-    round: Round,
-    violations: Violations<'_>,
+    effort: Effort,
+    phase: Phase<'_>,
     pool: &Arc<MemoryPool>,
     options: &Options<'_>,
 ) -> Attempt<'k> {
-    let is_overtaken =
-        || matches!(violations, Violations::Awaited(flag) if flag.load(Ordering::Relaxed));
-    if is_overtaken() {
+    let has_other_failed =
+        || matches!(phase, Phase::Deciding(flag) if flag.load(Ordering::Relaxed));
+    if has_other_failed() {
         return Attempt::Postponed(part);
     }
 
     let Part { key, size, calls: load } = part;
-    let limits = Limits { steps: round.steps(size).min(options.limits.steps), ..options.limits };
-    let stop = || is_overtaken() || (options.stop)();
+    let limits = Limits { steps: effort.steps(size).min(options.limits.steps), ..options.limits };
+    let stop = || has_other_failed() || (options.stop)();
     let mut budget = Budget::with_pool(limits, &stop, pool);
     let decided = catching_panics(key.as_deref(), || {
         let mut calls = load(key.as_deref());
@@ -255,7 +255,7 @@ fn attempt<'k>(
     let unknown = match decision {
         Decision::Valid { by, order } => return Attempt::Valid { key, by, order },
         Decision::Illegal(conflict) => {
-            if let Violations::Awaited(flag) = violations {
+            if let Phase::Deciding(flag) = phase {
                 flag.store(true, Ordering::Relaxed);
             }
             return Attempt::Illegal(IllegalKey { key, calls, conflict });
@@ -264,29 +264,29 @@ fn attempt<'k>(
     };
 
     let has_more_steps = limits.steps < options.limits.steps;
-    match violations {
-        // Memory may be free again in a later round.
-        Violations::Awaited(_) if has_more_steps || is_overtaken() => {
+    match phase {
+        // Each cause may be gone in the next attempt, also a lack of memory.
+        Phase::Deciding(_) if has_more_steps || has_other_failed() => {
             let load: Load<'k> = Box::new(move |_| {
                 drop(reservation);
                 calls
             });
             Attempt::Postponed(Part { key, size, calls: load })
         }
-        Violations::Known if has_more_steps && unknown.halt == Some(Halt::Steps) => {
+        Phase::Proving if has_more_steps && unknown.halt == Some(Halt::Steps) => {
             let reason = budget.explain(Halt::Violated);
             Attempt::Unknown(UnknownKey { halt: Some(Halt::Violated), reason, ..unknown })
         }
-        Violations::Awaited(_) | Violations::Known => Attempt::Unknown(unknown),
+        Phase::Deciding(_) | Phase::Proving => Attempt::Unknown(unknown),
     }
 }
 
 impl<'k> IllegalKey<'k> {
     fn prove(self, steps: u64, options: &Options<'_>) -> Result<ProvedKey<'k>, UnknownKey> {
-        let Self { key, calls, conflict } = self;
+        let Self { key, calls, mut conflict } = self;
         catching_panics(key.as_deref(), || {
             let mut history = KeyHistory::new(key.clone(), calls);
-            let proof = proof::prove(&mut history, conflict.clone(), steps, options)?;
+            let proof = proof::prove(&mut history, &mut conflict, steps, options)?;
             Ok(ProvedKey { proof, calls: history.into_calls(), conflict })
         })
     }

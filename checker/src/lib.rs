@@ -168,7 +168,8 @@
 //! - If the operations of a [`Violation`] are checked again as a history of their own, that history
 //!   is invalid too.
 //! - The check is deterministic, with one exception: if several threads check an invalid history,
-//!   it depends on their timing which of the hard keys are decided.
+//!   it depends on their timing which of the hard keys are decided, and at which key [`check`]
+//!   stops.
 //!
 //! # What this crate does not do
 //!

@@ -32,7 +32,6 @@ const MOST_CUTS: usize = 24;
 const MOST_READABLE: usize = 10;
 
 /// What an algorithm knows about a key that it has found illegal.
-#[derive(Clone)]
 pub(crate) struct Conflict {
     /// The name of the algorithm.
     pub(crate) by: &'static str,
@@ -42,15 +41,17 @@ pub(crate) struct Conflict {
 }
 
 /// The calls that an algorithm blames, by their places.
-#[derive(Clone)]
 pub(crate) enum Evidence {
     /// The calls in conflict, with their dependencies.
     Specialised(Vec<u32>),
+    /// Like `Specialised`, after the search for an earlier conflict. Holds the time of the last
+    /// answer, if the history before it is known to be legal.
+    Cut(Vec<u32>, Option<u64>),
     /// The calls in conflict, and the call at which a short search was blocked before.
     Register { policy: AmbiguityPolicy, calls: Vec<u32>, stuck: Option<u32> },
     /// The blocked call at the farthest point of the search.
     Searched(Option<u32>),
-    /// A counterexample near the point at which a search was blocked.
+    /// A finished counterexample.
     Shrunk(Counterexample),
 }
 
@@ -59,6 +60,7 @@ impl Conflict {
     pub(crate) fn size(&self) -> usize {
         match &self.evidence {
             Evidence::Specialised(calls)
+            | Evidence::Cut(calls, _)
             | Evidence::Register { calls, .. }
             | Evidence::Shrunk(Counterexample { calls, .. }) => calls.len(),
             // The counterexample may need every call before the blocked one.
@@ -77,43 +79,50 @@ pub(crate) struct Proof {
 impl Proof {
     /// Returns whether it is not worth looking for a better counterexample on another key. That of
     /// the search is seldom short, and takes long to build.
-    pub(crate) fn is_good(&self) -> bool {
+    pub(crate) fn is_final(&self) -> bool {
         let Violation { is_unconfirmed, operations, by, .. } = &self.violation;
         !is_unconfirmed && (operations.len() <= MOST_READABLE || *by == SEARCH)
     }
 }
 
 /// Builds, confirms and explains the counterexample of a conflict. `confirming_steps` limits the
-/// second search.
+/// second search of a counterexample that is too long to read. The conflict keeps its
+/// counterexample, so another proof only repeats that search.
 ///
 /// # Errors
 /// The key is unknown if the second search finds the counterexample legal.
 pub(crate) fn prove(
     history: &mut KeyHistory<'_>,
-    conflict: Conflict,
+    conflict: &mut Conflict,
     confirming_steps: u64,
     options: &Options<'_>,
 ) -> Result<Proof, UnknownKey> {
-    let Conflict { by, evidence, spent } = conflict;
-    let budget = Budget::new(options.limits, options.stop);
-    let mut prover = Prover { by, spent, confirming_steps, options, budget };
-    match evidence {
-        Evidence::Specialised(calls) => prover.prove_specialised(history, calls),
-        Evidence::Register { policy, calls, stuck } => {
-            compute_all_effects(history);
-            let near = stuck.and_then(|stuck| prover.guess(history, stuck));
-            let counterexample =
-                near.unwrap_or_else(|| prover.shrink_register(history, policy, calls));
-            prover.confirm(history, &counterexample)
-        }
-        Evidence::Searched(stuck) => {
-            compute_all_effects(history);
-            prover.confirm(history, &prover.shrink(history, Start::Searched(stuck)))
-        }
-        Evidence::Shrunk(counterexample) => {
-            compute_all_effects(history);
-            prover.confirm(history, &counterexample)
-        }
+    // Each cut costs about as much as the decision.
+    let steps = conflict.spent.saturating_mul(2 * MOST_CUTS as u64).max(2 * CONFIRMING_STEPS);
+    let limits = Limits { steps: steps.min(options.limits.steps), ..options.limits };
+    let budget = Budget::new(limits, options.stop);
+    let mut prover =
+        Prover { by: conflict.by, spent: conflict.spent, confirming_steps, options, budget };
+
+    // A specialised algorithm needs the effects only of the calls in conflict.
+    if !matches!(conflict.evidence, Evidence::Specialised(_) | Evidence::Cut(..)) {
+        compute_all_effects(history);
+    }
+    loop {
+        conflict.evidence = match &conflict.evidence {
+            Evidence::Specialised(calls) => prover.cut_specialised(history, calls.clone()),
+            Evidence::Register { policy, calls, stuck } => {
+                let near = stuck.and_then(|stuck| prover.guess(history, stuck));
+                let shrink = || prover.shrink_register(history, *policy, calls.clone());
+                Evidence::Shrunk(near.unwrap_or_else(shrink))
+            }
+            Evidence::Searched(stuck) => {
+                Evidence::Shrunk(prover.shrink(history, Start::Searched(*stuck)))
+            }
+            Evidence::Cut(calls, horizon) => return prover.confirm_cut(history, calls, *horizon),
+            Evidence::Shrunk(counterexample) => return prover.confirm(history, counterexample),
+        };
+        conflict.by = prover.by;
     }
 }
 
@@ -183,12 +192,8 @@ impl Prover<'_> {
         shrink(history, start, self.spent + self.budget.spent(), self.options)
     }
 
-    /// Proves the conflict of a specialised algorithm, which needs no shrinking.
-    fn prove_specialised(
-        &mut self,
-        history: &mut KeyHistory<'_>,
-        mut calls: Vec<u32>,
-    ) -> Result<Proof, UnknownKey> {
+    /// Looks for the earliest conflict of a specialised algorithm, which needs no shrinking.
+    fn cut_specialised(&mut self, history: &mut KeyHistory<'_>, mut calls: Vec<u32>) -> Evidence {
         let is_earliest = self.find_earliest_conflict(history, &mut calls, &|horizon, budget| {
             let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
             // Only the verdict on the prefix matters, not its legal order.
@@ -196,37 +201,38 @@ impl Prover<'_> {
             history.calls.subset(&started, horizon).specialised(certify, budget).ok()
         });
         let end = history.last_end(&calls);
-        let mut horizon = is_earliest.then_some(end);
-
-        if let Some(excerpt) = excerpt(&*history.calls, &calls) {
-            let exact = true;
-            return self.confirm_all(KeyHistory::new(history.key.clone(), excerpt), exact, horizon);
+        if !is_earliest || !history.has_touching_calls() {
+            return Evidence::Cut(calls, is_earliest.then_some(end));
+        }
+        // An excerpt is shorter than what the search would find.
+        if excerpt(&*history.calls, &calls).is_some() {
+            return Evidence::Cut(calls, None);
         }
 
-        if is_earliest && history.has_touching_calls() {
-            compute_all_effects(history);
-            match self.search_before(history, end) {
-                SearchOutcome::Legal(_) => {}
-                SearchOutcome::Illegal => {
-                    self.by = SEARCH;
-                    return self.confirm(history, &self.shrink(history, Start::Searched(None)));
-                }
-                SearchOutcome::Halted(_) => horizon = None,
+        compute_all_effects(history);
+        match self.search_before(history, end) {
+            SearchOutcome::Legal(_) => Evidence::Cut(calls, Some(end)),
+            SearchOutcome::Halted(_) => Evidence::Cut(calls, None),
+            SearchOutcome::Illegal => {
+                self.by = SEARCH;
+                Evidence::Searched(None)
             }
         }
-
-        let conflict = KeyHistory::new(history.key.clone(), history.calls.subset(&calls, u64::MAX));
-        self.confirm_all(conflict, horizon.is_some(), horizon)
     }
 
-    /// Confirms a counterexample that consists of all calls of `conflict`.
-    fn confirm_all(
+    /// Confirms the conflict of a specialised algorithm, or an excerpt of it.
+    fn confirm_cut(
         &self,
-        mut conflict: KeyHistory<'_>,
-        exact: bool,
+        history: &KeyHistory<'_>,
+        calls: &[u32],
         horizon: Option<u64>,
     ) -> Result<Proof, UnknownKey> {
+        let excerpt = excerpt(&*history.calls, calls);
+        let exact = excerpt.is_some() || horizon.is_some();
+        let calls = excerpt.unwrap_or_else(|| history.calls.subset(calls, u64::MAX));
+        let mut conflict = KeyHistory::new(history.key.clone(), calls);
         let counterexample = Counterexample { calls: conflict.places(), exact, horizon };
+
         // A conflict that is too large for a search is checked again by the algorithm that found it.
         if conflict.calls.len() > MOST_CONFIRMED {
             let certify = false;
@@ -286,7 +292,9 @@ impl Prover<'_> {
         history: &KeyHistory<'_>,
         counterexample: &Counterexample,
     ) -> Result<Proof, UnknownKey> {
-        let limits = Limits { steps: self.confirming_steps, ..self.options.limits };
+        let is_readable = counterexample.calls.len() <= MOST_READABLE;
+        let steps = if is_readable { CONFIRMING_STEPS } else { self.confirming_steps };
+        let limits = Limits { steps, ..self.options.limits };
         let mut is_confirmed = false;
         if counterexample.calls.len() <= MOST_RECHECKED {
             let problem = Problem::without_shapes(history, &counterexample.calls);

@@ -34,7 +34,7 @@ use std::sync::Arc;
 const MAX_STEPS: u64 = 100_000_000;
 
 /// The reason that is reported if the keys could not be judged separately.
-const OVERLAPPING_KEYS: &str = "processes used several keys at the same time, so keys cannot be judged one by one; a finer clock helps";
+pub(crate) const OVERLAPPING_KEYS: &str = "processes used several keys at the same time, so keys cannot be judged one by one; a finer clock helps";
 
 /// Like [`linearizable_keys`](crate::linearizable_keys), but a process also keeps its order if it
 /// ends a call on one key and starts one on another key at the same time.
@@ -77,7 +77,8 @@ where
     };
 
     let mut entries = Vec::new();
-    for (part, calls) in (0..).zip(parts.iter().map(|part| load_part(part).calls)) {
+    for (part, input) in (0..).zip(parts) {
+        let calls = load_part(input).calls;
         for (place, call) in (0..).zip(&calls) {
             entries.push(Entry { index: call.index, span: Span::of(call), part, place });
         }
@@ -94,7 +95,8 @@ where
         let load = load.clone();
         erase_part(part.clone(), move |key, calls| with_times(load(key, calls), &times))
     };
-    let strict = decide(parts.iter().zip(refined).map(refine).collect(), &limited);
+    let refined_parts = parts.iter().zip(refined).map(refine).collect();
+    let strict = decide(refined_parts, &limited);
     if strict.is_valid() {
         return strict;
     }
@@ -136,7 +138,8 @@ fn refined_times(entries: &[Entry], part_count: usize) -> Option<Vec<Vec<(u64, u
 
     let mut parts = vec![Vec::new(); part_count];
     for (entry, times) in entries.iter().zip(refine_times(spans, &successors)) {
-        let (of_key, place) = (&mut parts[entry.part as usize], entry.place as usize);
+        let of_key = &mut parts[entry.part as usize];
+        let place = entry.place as usize;
         of_key.resize(of_key.len().max(place + 1), (0, 0));
         of_key[place] = times;
     }

@@ -76,7 +76,7 @@ impl<M: StateMachine> SequentialSpec for Stepped<M> {
     fn invoke(&mut self, op: &M::Op) -> M::Ret {
         catch_unwind(AssertUnwindSafe(|| self.0.step(op))).unwrap_or_else(|panic| {
             let reason = format!(
-                "the spec panicked at {op:?} in the state {:?}: {}. The check also tries orders \
+                "the spec panicked at {op:?}, with the state {:?}: {}. The check also tries orders \
                  that did not happen, so `step` must return an answer in every state",
                 self.0,
                 panic_message(&*panic)

@@ -6,8 +6,8 @@ use crate::{Answer, Call, SequentialSpec, sort};
 /// One call of a history: who made it, when, and with which answer.
 ///
 /// Times are ticks of any one clock. A call precedes another if it ended *before* the other
-/// started. At equal times, only the calls of one client keep their order, and only if that
-/// client's calls never overlap. Calls with equal starts must be listed in that order.
+/// started. At equal times, only the answered calls of one client keep their order, and only if
+/// they never overlap. Calls with equal starts must be listed in that order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<Op, Ret> {
     /// The caller.
@@ -56,40 +56,44 @@ pub(super) struct Processes {
     pub(super) may_touch: bool,
 }
 
+/// The answered calls of one client so far.
+struct Client {
+    process: u64,
+    last_end: u64,
+    overlaps_itself: bool,
+}
+
 impl Processes {
     pub(super) fn of<Op, Ret>(history: &[Operation<Op, Ret>]) -> Self {
         let mut places: Vec<usize> = (0..history.len()).collect();
         sort::by_key(&mut places, |place| history[*place].start);
 
-        let mut processes = Self { numbers: vec![0; history.len()], may_touch: false };
-        // For each client: the end of its last answered call, and the process that may go on.
-        let mut clients: Table<u64, (Option<u64>, Option<u64>)> = Table::default();
-        let mut overlapping: Table<u64, ()> = Table::default();
+        let mut clients: Table<u64, Client> = Table::default();
+        let mut may_touch = false;
         for place in places {
             let Operation { client, start, answer, .. } = &history[place];
-            let (last_end, process) = clients.entry(*client).or_default();
-            processes.numbers[place] = *process.get_or_insert(place as u64);
-            processes.may_touch |= *last_end == Some(*start);
-            if last_end.is_some_and(|end| end > *start) {
-                overlapping.insert(*client, ());
-            }
-            match answer {
-                Some(Answer { end, .. }) => {
-                    assert_in_order(*start, *end);
-                    *last_end = Some(*end);
-                }
-                // A call of unknown outcome never ends, so the client goes on as another process.
-                None => *process = None,
+            let Some(Answer { end, .. }) = *answer else { continue };
+            assert_in_order(*start, end);
+            if let Some(known) = clients.get_mut(client) {
+                may_touch |= known.last_end == *start;
+                known.overlaps_itself |= known.last_end > *start;
+                known.last_end = end;
+            } else {
+                let process = place as u64;
+                clients.insert(*client, Client { process, last_end: end, overlaps_itself: false });
             }
         }
 
-        // A client that overlaps itself has no order of its own.
-        for (place, operation) in history.iter().enumerate() {
-            if overlapping.contains_key(&operation.client) {
-                processes.numbers[place] = place as u64;
+        let process_of = |(place, operation): (u64, &Operation<Op, Ret>)| {
+            match clients.get(&operation.client) {
+                Some(client) if operation.answer.is_some() && !client.overlaps_itself => {
+                    client.process
+                }
+                // A call of unknown outcome never ends, so it overlaps all later calls.
+                _ => place,
             }
-        }
-        processes
+        };
+        Self { numbers: (0..).zip(history).map(process_of).collect(), may_touch }
     }
 
     pub(super) fn assign<S: SequentialSpec>(

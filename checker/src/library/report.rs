@@ -2,6 +2,7 @@
 
 use crate::Verdict;
 use std::fmt::{self, Debug, Display, Formatter};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::LazyLock;
 
 /// The verdict on a history. Printing it shows the reason, with a drawing if the history is invalid.
@@ -34,6 +35,10 @@ impl Report {
         assert!(self.verdict() == Verdict::Valid, "{self}");
     }
 }
+
+// A panic while the text is built poisons it, so nobody sees a half-built one.
+impl UnwindSafe for Report {}
+impl RefUnwindSafe for Report {}
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {

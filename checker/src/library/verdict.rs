@@ -4,7 +4,7 @@ use super::drawing::Drawing;
 use super::operation::Processes;
 use super::text::{count, on_key, paragraph};
 use super::{Operation, Report};
-use crate::across_keys::decide_across_keys;
+use crate::across_keys::{OVERLAPPING_KEYS, decide_across_keys};
 use crate::decisions::{Decisions, decide};
 use crate::linearizable::{erase_part, split_by_key};
 use crate::route::SEARCH;
@@ -22,11 +22,11 @@ pub(super) enum SpecKind {
 }
 
 /// What the text of a report needs to know about the history.
-struct Facts {
+struct ReportDetails {
     /// The client of each call, by its index.
     clients: Vec<u64>,
     /// The indexes of the open calls whose possible effects only `Spec::successors` knows.
-    guessed_calls: Vec<u64>,
+    unclear_open_calls: Vec<u64>,
     /// An operation that has no key, although others have one.
     keyless_operation: Option<String>,
 }
@@ -49,13 +49,14 @@ pub(super) fn judge<S: Spec + 'static>(
     let clients = history.iter().map(|operation| operation.client).collect();
     let processes = Processes::of(&history);
     let calls = processes.assign::<S>(history);
-    let guessed_calls = if kind == SpecKind::Spec { guessed_calls(&calls) } else { Vec::new() };
+    let unclear_open_calls =
+        if kind == SpecKind::Spec { unclear_open_calls(&calls) } else { Vec::new() };
     let parts = split_by_key(calls);
     let keyless_operation = match &parts[..] {
         [whole] if whole.key.is_none() => keyless_operation(&whole.calls),
         _ => None,
     };
-    let facts = Facts { clients, guessed_calls, keyless_operation };
+    let details = ReportDetails { clients, unclear_open_calls, keyless_operation };
 
     let stop = || began.elapsed() > time_limit;
     let options = Options { stop: &stop, ..default_options(parts.len()) };
@@ -67,7 +68,7 @@ pub(super) fn judge<S: Spec + 'static>(
     } else {
         decide(parts.into_iter().map(|part| erase_part(part, load.clone())).collect(), &options)
     };
-    report(decisions, facts, open)
+    report(decisions, details, open)
 }
 
 fn default_options(key_count: usize) -> Options<'static> {
@@ -85,7 +86,7 @@ fn default_options(key_count: usize) -> Options<'static> {
     }
 }
 
-fn guessed_calls<S: Spec>(calls: &[Call<S>]) -> Vec<u64> {
+fn unclear_open_calls<S: Spec>(calls: &[Call<S>]) -> Vec<u64> {
     let open = calls.iter().filter(|call| call.answer.is_none());
     let unclear = open.filter(|call| S::shape(&call.op, None).leaves == Postcondition::Unclear);
     unclear.map(|call| call.index).collect()
@@ -98,39 +99,39 @@ fn keyless_operation<S: Spec>(calls: &[Call<S>]) -> Option<String> {
 }
 
 /// `open` is the number of calls without an answer.
-fn report(decisions: Decisions<'static>, facts: Facts, open: usize) -> Report {
+fn report(decisions: Decisions<'static>, details: ReportDetails, open: usize) -> Report {
     if decisions.has_illegal_key() {
         return Report::new(Verdict::Invalid, move || {
             let mut lines = vec!["INVALID: the history is not linearizable".to_owned()];
-            lines.extend(counterexample(decisions, &facts));
-            lines.extend(facts.advice_on_keys());
+            lines.extend(counterexample(decisions, &details));
+            lines.extend(details.advice_on_keys());
             lines.join("\n")
         });
     }
 
     match decisions.result.unknown.into_iter().min_by(|a, b| a.key.cmp(&b.key)) {
-        Some(unknown) => Report::new(Verdict::Unknown, move || undecided(&unknown, &facts)),
+        Some(unknown) => Report::new(Verdict::Unknown, move || undecided(&unknown, &details)),
         None => Report::new(Verdict::Valid, move || {
             let answers =
                 if open > 0 { format!("; {open} without an answer") } else { String::new() };
-            format!("VALID: {} in a legal order{answers}", count(facts.clients.len()))
+            format!("VALID: {} in a legal order{answers}", count(details.clients.len()))
         }),
     }
 }
 
 /// Proves the smallest conflict, and returns the paragraphs that show it.
-fn counterexample(mut decisions: Decisions<'static>, facts: &Facts) -> Vec<String> {
-    let label = |index| Some(format!("c{}", facts.clients[index as usize]));
+fn counterexample(mut decisions: Decisions<'static>, details: &ReportDetails) -> Vec<String> {
+    let label = |index| Some(format!("c{}", details.clients[index as usize]));
     let options = Options { label: &label, ..default_options(decisions.result.partitions) };
     let Some(proved) = decisions.prove_one(&options) else {
         let disputed = decisions.result.unknown.last().expect("a key without a proof is unknown");
         return vec![paragraph(&format!("No counterexample: {}.", disputed.reason))];
     };
 
-    let mut paragraphs = vec![Drawing::new(&proved, &facts.clients).text()];
+    let mut paragraphs = vec![Drawing::new(&proved, &details.clients).text()];
     let violation = &proved.proof.violation;
-    let is_guessed = |index: &u64| facts.guessed_calls.binary_search(index).is_ok();
-    if violation.by == SEARCH && violation.operations.iter().any(is_guessed) {
+    let is_unclear = |index: &u64| details.unclear_open_calls.binary_search(index).is_ok();
+    if violation.by == SEARCH && violation.operations.iter().any(is_unclear) {
         paragraphs.push(paragraph(
             "A call without an answer was given only the effects that `Spec::successors` returns. \
              A spec that allows several answers must implement that method.",
@@ -139,8 +140,8 @@ fn counterexample(mut decisions: Decisions<'static>, facts: &Facts) -> Vec<Strin
     paragraphs
 }
 
-fn undecided(unknown: &UnknownKey, facts: &Facts) -> String {
-    let UnknownKey { key, reason, halt, reached, .. } = unknown;
+fn undecided(unknown: &UnknownKey, details: &ReportDetails) -> String {
+    let UnknownKey { key, reason, halt, declined, reached, .. } = unknown;
     let heading = format!("UNKNOWN{}", on_key(key.as_deref()));
     let reason = match halt {
         None => return format!("{heading}: {reason}"),
@@ -149,7 +150,8 @@ fn undecided(unknown: &UnknownKey, facts: &Facts) -> String {
     };
 
     let mut lines = vec![format!("{heading}: {reason}; {reached}")];
-    lines.extend(facts.advice_on_keys());
+    lines.extend(declined.filter(|why| *why == OVERLAPPING_KEYS).map(paragraph));
+    lines.extend(details.advice_on_keys());
     lines.push(paragraph(
         "Use fewer threads or a shorter history, give each operation a key, or use a spec of \
          `checker::specs` with distinct values.",
@@ -157,7 +159,7 @@ fn undecided(unknown: &UnknownKey, facts: &Facts) -> String {
     lines.join("\n")
 }
 
-impl Facts {
+impl ReportDetails {
     fn advice_on_keys(&self) -> Option<String> {
         let operation = self.keyless_operation.as_ref()?;
         Some(paragraph(&format!(

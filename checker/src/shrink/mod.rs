@@ -77,7 +77,6 @@ pub(crate) use earlier_calls::EarlierCalls;
 use result_cache::ResultCache;
 
 /// A counterexample that is sound, as the module documentation defines it.
-#[derive(Clone)]
 pub(crate) struct Counterexample {
     /// The calls, as ascending indexes into [`KeyHistory::calls`].
     pub(crate) calls: Vec<u32>,

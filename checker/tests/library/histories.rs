@@ -50,9 +50,9 @@ fn a_client_keeps_its_order_on_a_clock_that_stands_still() {
         (vec![long_write(), write(), miss(0)], Verdict::Valid, "the client overlaps itself"),
         (vec![Operation::open(0, 0, Op::Write(1)), miss(0)], Verdict::Valid, "the write is open"),
         (
-            vec![Operation::open(0, 0, Op::Write(2)), write(), miss(0)],
+            vec![write(), Operation::open(0, 0, Op::Read), miss(0)],
             Verdict::Invalid,
-            "the client has an order again after a timeout",
+            "a timeout does not end the order of the client",
         ),
     ] {
         assert_eq!(check(&EMPTY, history).verdict(), expected, "{why}");

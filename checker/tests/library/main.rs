@@ -108,7 +108,7 @@ fn each_key_starts_in_the_initial_state() {
 
 #[test]
 #[should_panic(
-    expected = "UNKNOWN, on key 13: the spec panicked at Draw(13) in the state Tickets(0)"
+    expected = "UNKNOWN, on key 13: the spec panicked at Draw(13), with the state Tickets(0)"
 )]
 fn an_unknown_verdict_fails_the_assertion() {
     let report = check(&Tickets(0), draws([(0, 1), (13, 1)]));

@@ -1,20 +1,28 @@
 //! Finds violations during a run, by judging the history so far again and again.
 //!
 //! Open operations count as unknown, so a prefix is invalid only if the whole history is. The
-//! intervals between the checks of a long history grow geometrically, so the total cost is a small
-//! multiple of the last check. If keys are independent, only those with new events are judged.
+//! intervals between the checks of a long history grow geometrically. If keys are independent, only
+//! those with new events are judged, in turn, and with little work at a time.
 
 use crate::{DecodeError, JudgeOptions, Workload};
 use checker::{CheckResult, Limits, Verdict};
 use history::{Event, Header, History, Order, Process};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A key is judged after every new event until it has this many. A whole history is judged once it
 /// has this many new events.
 const FEW_EVENTS: usize = 1000;
+/// The step limit for one key, and the work after which further keys wait for the next events. It
+/// amounts to less than 50 ms, so that the judge does not take the processors from the nodes.
+const STEPS_AT_A_TIME: u64 = 1_000_000;
+/// The work of copying and decoding one event, in steps.
+const STEPS_PER_EVENT: u64 = 50;
+/// The checker asks `stop` once in so many steps.
+const STEPS_PER_QUESTION: u64 = 1_024;
 
 /// Judges a history while it is recorded. There are no false alarms: once the history is invalid, no later event can
-/// make it valid. The judge does not explain violations.
+/// make it valid.
 pub trait OnlineJudge: Send {
     /// Adds the next events, and returns whether it has found the history invalid.
     ///
@@ -54,14 +62,17 @@ pub(crate) struct PrefixJudge {
     split: Split,
     header: Header,
     limits: Limits,
+    /// By key. The whole history has no key.
     prefixes: HashMap<Option<String>, Prefix>,
+    /// The keys that wait for their check.
+    due: VecDeque<Option<String>>,
 }
 
 /// The events of one key, or of the whole history.
 struct Prefix {
     events: Vec<Event>,
-    /// The number of events at which the prefix is judged again.
-    next_check: usize,
+    /// The number of events at which the prefix is due again. `None` while it is due.
+    next_check: Option<usize>,
 }
 
 impl PrefixJudge {
@@ -71,46 +82,73 @@ impl PrefixJudge {
     }
 
     fn new(judge: Judge, split: Split, header: &Header, limits: Limits) -> Self {
-        Self { judge, split, header: header.clone(), limits, prefixes: HashMap::new() }
+        Self {
+            judge,
+            split,
+            header: header.clone(),
+            limits,
+            prefixes: HashMap::new(),
+            due: VecDeque::new(),
+        }
     }
 
-    /// Stores an event. Returns the name of its prefix, if that is due for a check.
-    fn add(&mut self, event: Event) -> Option<Option<String>> {
-        let (name, next_check) = match (self.split, event.process) {
+    fn add(&mut self, event: Event) {
+        let (key, first_check) = match (self.split, event.process) {
             (Split::Whole, _) => (None, FEW_EVENTS),
             (Split::ByKey, Process::Client(_)) => (event.key.clone(), 0),
-            (Split::ByKey, Process::Nemesis) => return None,
+            (Split::ByKey, Process::Nemesis) => return,
         };
-        let prefix =
-            self.prefixes.entry(name.clone()).or_insert(Prefix { events: Vec::new(), next_check });
+        let empty = Prefix { events: Vec::new(), next_check: Some(first_check) };
+        let prefix = self.prefixes.entry(key.clone()).or_insert(empty);
         prefix.events.push(event);
-        (prefix.events.len() >= prefix.next_check).then_some(name)
+        if prefix.next_check.is_some_and(|length| prefix.events.len() >= length) {
+            prefix.next_check = None;
+            self.due.push_back(key);
+        }
+    }
+
+    /// Judges one prefix, and adds the steps that this took to `work`.
+    fn judge_events(&self, events: &[Event], work: &AtomicU64) -> Result<Verdict, DecodeError> {
+        let decoding = STEPS_PER_EVENT * events.len() as u64;
+        work.fetch_add(decoding, Ordering::Relaxed);
+        let steps = match self.split {
+            Split::Whole => self.limits.steps,
+            Split::ByKey => self.limits.steps.min(STEPS_AT_A_TIME + decoding),
+        };
+        let count_work = || {
+            work.fetch_add(STEPS_PER_QUESTION, Ordering::Relaxed);
+            false
+        };
+        let limits = Limits { steps, ..self.limits };
+        let options = JudgeOptions { limits, stop: &count_work, threads: 1, certify: false };
+
+        match History::from_events(self.header.clone(), events.to_vec(), Order::Time) {
+            Ok(history) => Ok((self.judge)(&history, &options)?.ruling),
+            // Events that contradict each other are reported when the whole history is read.
+            Err(_) => Ok(Verdict::Unknown),
+        }
     }
 }
 
 impl OnlineJudge for PrefixJudge {
     fn is_violated_after(&mut self, events: Vec<Event>) -> Result<bool, DecodeError> {
-        let due: BTreeSet<_> = events.into_iter().filter_map(|event| self.add(event)).collect();
-        let options =
-            JudgeOptions { limits: self.limits, stop: &|| false, threads: 1, certify: false };
+        for event in events {
+            self.add(event);
+        }
 
-        for name in due {
-            let prefix = self.prefixes.get_mut(&name).expect("`add` has stored it");
-            let verdict =
-                match History::from_events(self.header.clone(), prefix.events.clone(), Order::Time)
-                {
-                    Ok(history) => (self.judge)(&history, &options)?.ruling,
-                    // Events that contradict each other are reported when the whole history is read.
-                    Err(_) => Verdict::Unknown,
-                };
-
-            let length = prefix.events.len();
-            prefix.next_check = match (verdict, self.split) {
+        let work = AtomicU64::new(0);
+        while work.load(Ordering::Relaxed) < STEPS_AT_A_TIME
+            && let Some(key) = self.due.pop_front()
+        {
+            let events = &self.prefixes[&key].events;
+            let length = events.len();
+            let pause = match (self.judge_events(events, &work)?, self.split) {
                 (Verdict::Invalid, _) => return Ok(true),
-                (Verdict::Valid, Split::ByKey) => length + length.saturating_sub(FEW_EVENTS) / 8,
-                // A key that is too hard must not take the processors from the nodes.
-                _ => length + FEW_EVENTS.max(length / 3),
+                (_, Split::Whole) => FEW_EVENTS.max(length / 3),
+                (Verdict::Valid, Split::ByKey) => length.saturating_sub(FEW_EVENTS) / 8,
+                (Verdict::Unknown, Split::ByKey) => length / 3,
             };
+            self.prefixes.entry(key).and_modify(|prefix| prefix.next_check = Some(length + pause));
         }
         Ok(false)
     }

@@ -20,7 +20,7 @@ use workloads::{DecodeError, OnlineJudge, Workload};
 
 /// How often to check the history.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The limits for judging one key. The step limit amounts to about a second, so it barely delays the end of the run.
+/// The limits for one check. The step limit amounts to about a second, so it barely delays the end of the run.
 const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
 
 /// Why [`watch`] returned.
