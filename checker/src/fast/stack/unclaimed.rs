@@ -28,7 +28,8 @@ pub(super) fn assign(mut pushes: Vec<Span>, pops: &[Span], others: Nesting) -> O
         }
         urgent.push((open.deadline(push.end), push));
     }
-    sort::by_key(&mut urgent, |(deadline, _)| *deadline);
+    // If a null has to wait for a pop, the items that were pushed meanwhile must go too.
+    sort::by_keys(&mut urgent, |(deadline, push)| (*deadline, push.end));
 
     let pops = pops.iter().copied().chain(repeat(NO_POP));
     let pairs = urgent.into_iter().zip(pops);

@@ -55,3 +55,19 @@ fn a_long_history_with_timeouts_is_decided() {
     let conflict = Finding::Illegal { by: "stack", calls: (10_000..10_004).collect() };
     assert_eq!(find(&EMPTY, &calls), conflict);
 }
+
+#[test]
+fn pops_of_unknown_outcome_cause_no_false_alarm() {
+    let push = |start, end| call(start, end, Op::Push(start), Ret::Done);
+    let pop = |start, end, item| call(start, end, Op::Pop, Ret::Item(item));
+    let unknown = |start| Call { answer: None, ..pop(start, start, None) };
+
+    // One pop cannot take both items. Without it, one item and the null would seem a conflict.
+    let calls = [push(0, 0), push(1, 1), unknown(2), pop(3, 3, None)];
+    assert_eq!(find(&EMPTY, &calls), Finding::Illegal { by: "stack", calls: vec![0, 1, 2, 3] });
+
+    // This is legal if the pops take 4 and 6. Neither 0 nor 6 has a deadline, and 0 gets the pop.
+    let mut calls = vec![push(0, 1), push(2, 3), push(4, 5), push(6, 7)];
+    calls.extend([pop(7, 9, Some(2)), unknown(8), unknown(9)]);
+    assert!(matches!(find(&EMPTY, &calls), Finding::Declined(_)));
+}
