@@ -34,9 +34,9 @@
 //! A pop of unknown outcome may have taken any *unclaimed* item, which is one that no pop returned.
 //! First the other items are nested alone. An unclaimed item that was pushed within the interval of
 //! a group lies above a bottom of that group. So it has a deadline: the latest end of a pop of such
-//! a bottom. Likewise, it must be gone by the end of a null whose instant follows its push. The
-//! earliest pops of unknown outcome are assigned to the earliest deadlines. If a pop starts after
-//! its deadline, then every assignment misses a deadline, and the history is illegal.
+//! a bottom. Likewise, it must be gone by the end of a null whose earliest possible instant follows
+//! its push. The earliest pops of unknown outcome are assigned to the earliest deadlines. If a pop
+//! starts after its deadline, then every assignment misses a deadline, and the history is illegal.
 //!
 //! Otherwise all items are nested, with the assigned pops. If that succeeds, the history is legal.
 //! If it fails, each unclaimed item gets the earliest pop of unknown outcome, which is at least as
