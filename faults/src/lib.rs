@@ -93,7 +93,7 @@ pub use environment::{
 pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
-pub use fault::{Budget, Capability, Context, Evidence, Fault, Load, NodeKind};
+pub use fault::{Budget, Capability, Claim, Class, Context, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
 pub use moments::PlayMemory;
 pub use moments::{Aim, Catalog, Growth, Moment, MomentLog};

@@ -59,7 +59,7 @@ impl SmallForm {
         }
     }
 
-    /// Like [`Fault::reproduction_step`].
+    /// Like [`crate::Class::reproduction_step`].
     #[must_use]
     pub fn reproduction_step(self) -> &'static str {
         match self {
@@ -77,7 +77,7 @@ impl SmallForm {
         environment: &dyn Environment,
         random: &mut Random,
     ) {
-        if class.is_own() {
+        if class.class().is_own {
             return;
         }
 

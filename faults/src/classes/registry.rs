@@ -32,5 +32,5 @@ pub fn by_name(name: &str) -> Option<&'static dyn Fault> {
 /// Returns whether the class with this name needs `capability`. An unknown class needs nothing.
 #[must_use]
 pub fn needs(class: &str, capability: Capability) -> bool {
-    by_name(class).is_some_and(|fault| fault.power() == capability)
+    by_name(class).is_some_and(|fault| fault.class().power == capability)
 }

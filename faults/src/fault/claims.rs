@@ -4,7 +4,7 @@
 //! ([`Load`]). A system declares which capabilities it grants, and a [`Budget`] of what it survives. A
 //! schedule that exceeds the budget is refused: even a correct system may fail under it, so a
 //! violation would prove nothing. Requirements on the *machine* are checked by the fault itself
-//! ([`crate::Fault::check_prerequisites`]).
+//! ([`Capability::check_prerequisites`]).
 
 use serde::{Deserialize, Serialize};
 

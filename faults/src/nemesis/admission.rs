@@ -28,7 +28,9 @@ pub(super) struct Cluster {
 /// survives an outage has not claimed to survive one while a node lacks its data. A change of members must be safe
 /// at any moment, so it is admitted like that of the built-in class.
 pub(super) fn counts_as_lost(fault: &dyn Fault) -> bool {
-    fault.is_own() && fault.takes_down() && fault.power() != Capability::Membership
+    fault.class().is_own
+        && fault.class().takes_down
+        && fault.class().power != Capability::Membership
 }
 
 impl Cluster {

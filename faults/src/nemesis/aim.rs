@@ -158,7 +158,8 @@ impl Player<'_> {
         let release_early = async {
             watch_all(self.environment, &others, Release, Stage::Running).await;
             let is_small = SmallForm::of(fault.name(), &context.entry.how).is_some();
-            let works_on_held_disk = !is_small && (fault.tests_crashes() || fault.has_shapes());
+            let works_on_held_disk =
+                !is_small && (fault.class().tests_crashes || fault.class().has_shapes);
             if !works_on_held_disk {
                 sleep(BRIEF_HOLD).await;
                 self.release_disks().await;

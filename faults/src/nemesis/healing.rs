@@ -18,7 +18,7 @@ pub(super) async fn heal(
     seen: &Value,
     limit: Duration,
 ) -> HealResult {
-    let changes_members = fault.power() == Capability::Membership;
+    let changes_members = fault.class().power == Capability::Membership;
     let administration = if changes_members { context.administration().ok() } else { None };
     let count_timeouts = || match administration {
         Some(administration) => administration.timed_out_changes(context.nodes),
@@ -42,7 +42,7 @@ pub(super) async fn heal(
         sleep(HEAL_PAUSE).await;
         // The command of an own fault may need a node that another fault has crashed meanwhile.
         let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);
-        let needs_nodes = fault.is_own() && !fault.takes_down();
+        let needs_nodes = fault.class().is_own && !fault.class().takes_down;
         while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < node_wait_end {
             sleep(HEAL_PAUSE).await;
         }

@@ -321,7 +321,7 @@ impl<'a> Player<'a> {
 
         let mut excluded = self.unavailable_nodes(&active, fault, cluster.as_ref(), nodes);
         let spared = if let Some(cluster) = &cluster
-            && fault.damages_files()
+            && fault.class().damages_files
         {
             let damaged: Vec<NodeId> = scope.among(self.environment.damaged_nodes());
             spared_from_damage(nodes, &damaged, &cluster.budget)
@@ -336,7 +336,7 @@ impl<'a> Player<'a> {
         let has_no_choice = entry.same_as.is_some()
             || matches!(entry.target, Target::All | Target::Node(_))
             || excluded.len() == nodes.len();
-        if has_no_choice && fault.can_target_down_node() {
+        if has_no_choice && fault.class().can_target_down_node {
             excluded.clear();
         }
 
@@ -383,12 +383,12 @@ impl<'a> Player<'a> {
         self.environment.record(&entry.fault, event(&receipt, "start"));
         let begun = ActiveFault {
             receipt: receipt.clone(),
-            down: fault.takes_down(),
-            only_stops: fault.only_stops(),
+            down: fault.class().takes_down,
+            only_stops: fault.class().only_stops,
             is_lost,
             is_outage,
             load,
-            expected_end: Instant::now() + entry.duration + fault.heal_time(),
+            expected_end: Instant::now() + entry.duration + fault.class().heal_time,
         };
         active.insert(entry.id, begun);
         (receipt, is_skipped)
@@ -397,7 +397,7 @@ impl<'a> Player<'a> {
     /// Returns the node that `leader` means. With shards, only the group that keeps the map transfers its leadership.
     fn leader_for(&self, fault: &dyn Fault, scope: &Scope<'_>) -> Option<NodeId> {
         match self.environment.shards() {
-            Some(shards) if fault.power() == Capability::Transfer => shards.map_leader(),
+            Some(shards) if fault.class().power == Capability::Transfer => shards.map_leader(),
             _ => scope.leader(),
         }
     }

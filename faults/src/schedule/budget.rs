@@ -32,7 +32,7 @@ pub enum Counting {
 impl Counting {
     /// Returns when an entry stops counting.
     pub(crate) fn end(self, entry: &Entry, fault: &dyn Fault) -> Duration {
-        let healed = entry.latest_end() + fault.heal_time();
+        let healed = entry.latest_end() + fault.class().heal_time;
         match self {
             // A restart may take any time.
             Self::Cautious if restarts_nodes(fault) => Duration::MAX,
@@ -48,7 +48,7 @@ impl Counting {
 
 /// Returns whether the heal of this fault starts processes, which may take any time.
 pub(crate) fn restarts_nodes(fault: &dyn Fault) -> bool {
-    fault.takes_down() && !fault.only_stops()
+    fault.class().takes_down && !fault.class().only_stops
 }
 
 /// An entry that is in effect.
@@ -93,7 +93,7 @@ impl Budget {
                 ));
             }
             if let Some(twin) = active.iter().rfind(|other| other.entry.fault == entry.fault)
-                && !fault.several_at_once()
+                && !fault.class().several_at_once
             {
                 return Err(format!(
                     "only one {} may be in effect at a time (entries {}, {})",
@@ -164,7 +164,7 @@ fn describe_clash(
     active: &[Active<'_>],
 ) -> Option<String> {
     let Group::Node(node) = group else { return None };
-    if fault.can_target_down_node() {
+    if fault.class().can_target_down_node {
         return None;
     }
     let other = active.iter().find(|other| other.group == group && excludes(other.fault, fault))?;
@@ -211,7 +211,7 @@ fn certain_root(entry: &Entry, entries: &[Entry]) -> u64 {
     let mut sharing = entries
         .iter()
         .filter(|other| other.id != entry.id && (other.id == root || other.same_as == Some(root)));
-    let may_be_down =
-        sharing.any(|other| registry::by_name(&other.fault).is_some_and(Fault::takes_down));
+    let may_be_down = sharing
+        .any(|other| registry::by_name(&other.fault).is_some_and(|fault| fault.class().takes_down));
     if may_be_down { entry.id } else { root }
 }

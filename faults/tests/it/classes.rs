@@ -24,8 +24,8 @@ fn every_class_has_its_own_name_and_is_described() {
     .unwrap();
     for fault in registry::all() {
         let name = fault.name();
-        let about = fault.about();
-        let step = fault.reproduction_step();
+        let about = fault.class().about;
+        let step = fault.class().reproduction_step;
         assert_eq!(
             registry::all().iter().filter(|other| other.name() == name).count(),
             1,
@@ -69,12 +69,12 @@ async fn every_class_is_injected_and_leaves_nothing_behind() {
             let state = environment.stage.seen.lock().unwrap();
             assert!(state.down.is_empty() && state.out.is_empty(), "{alone:?}");
             assert!(
-                state.most_down == 0 || fault.takes_down(),
+                state.most_down == 0 || fault.class().takes_down,
                 "{} takes nodes down",
                 fault.name()
             );
         }
         // The fake network carries no packets, so these classes must fail cleanly.
-        assert_eq!(was_injected, !fault.needs_packets(), "{}", fault.name());
+        assert_eq!(was_injected, !fault.class().needs_packets, "{}", fault.name());
     }
 }

@@ -335,7 +335,7 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
         assert!(fault.check(&written(&wrong), 5, &budget).is_err(), "{wrong}");
     }
 
-    assert!(fault.left_out_of_all().is_some());
+    assert!(fault.class().left_out_of_all.is_some());
 }
 
 #[tokio::test(start_paused = true)]

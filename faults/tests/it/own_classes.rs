@@ -38,7 +38,7 @@ fn calls(environment: &FakeEnvironment) -> String {
 
 #[test]
 fn a_name_means_what_the_system_in_scope_says() {
-    let takes_down = || registry::by_name("compact").map(faults::Fault::takes_down);
+    let takes_down = || registry::by_name("compact").map(|fault| fault.class().takes_down);
     assert_eq!(classes(true).sync_scope(takes_down), Some(true));
     assert_eq!(classes(false).sync_scope(takes_down), Some(false));
     assert_eq!(takes_down(), None, "outside a scope, the name means nothing");

@@ -76,7 +76,7 @@ fn chooser(entry: &Entry, schedule: &Schedule) -> u64 {
 }
 
 fn is_alone(class: &str) -> bool {
-    !registry::by_name(class).expect("drawn from the registry").several_at_once()
+    !registry::by_name(class).expect("drawn from the registry").class().several_at_once
 }
 
 #[test]
@@ -257,6 +257,6 @@ fn what_cannot_bite_is_refused() {
 fn classes_keep_their_places_and_are_found_by_name() {
     let names: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     assert!(names.starts_with(&EVERY), "they keep their places: {names:?}");
-    assert!(registry::by_name("kill").unwrap().about().contains("does not test fsync"));
+    assert!(registry::by_name("kill").unwrap().class().about.contains("does not test fsync"));
     assert!(registry::by_name("latency").is_none());
 }

@@ -106,9 +106,11 @@ fn is_allowed(first: &dyn Fault, second: &dyn Fault, is_inside: bool, shares_nod
     if !is_inside {
         return true;
     }
-    let is_twin = first.name() == second.name() && !first.several_at_once();
-    let is_down = first.takes_down() && !(first.only_stops() && second.reaches_stopped());
-    let shares_disk = first.power() == Capability::Disk && second.power() == Capability::Disk;
+    let is_twin = first.name() == second.name() && !first.class().several_at_once;
+    let is_down =
+        first.class().takes_down && !(first.class().only_stops && second.class().reaches_stopped);
+    let shares_disk =
+        first.class().power == Capability::Disk && second.class().power == Capability::Disk;
     !(is_twin || shares_node && (is_down || shares_disk))
 }
 

@@ -3,7 +3,7 @@
 use super::settings::DrawnSetting;
 use crate::batch::RunCommand;
 use faults::class_name;
-use faults::{Entry, Fault, LoadChange, LoadMix, PartitionShape, Target, Trigger};
+use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::{Plan, schedule_text, scripts_text};
@@ -89,7 +89,7 @@ fn whole_seconds(time: Duration) -> Duration {
 /// Returns when the nodes of a fault are back, at the latest.
 pub(super) fn healed(entry: &Entry) -> Duration {
     let class = faults::registry::by_name(&entry.fault);
-    entry.latest_end() + class.map_or(Duration::ZERO, Fault::heal_time)
+    entry.latest_end() + class.map_or(Duration::ZERO, |fault| fault.class().heal_time)
 }
 
 /// Returns for how long all earlier faults have been healed when each fault begins.
@@ -256,9 +256,9 @@ impl Candidate {
         if let [entry] = &mut faults[..]
             && entry.target.size(self.nodes.into()) == usize::from(self.nodes)
             && let Some(class) = faults::registry::by_name(&entry.fault)
-            && class.tests_crashes()
+            && class.class().tests_crashes
         {
-            entry.duration = entry.duration.min(class.shortest_duration().max(QUICK_HEAL));
+            entry.duration = entry.duration.min(class.class().shortest_duration.max(QUICK_HEAL));
         }
         shorten_pauses(&mut faults, LEAST_PAUSE);
         self.with_faults(faults)
@@ -274,7 +274,7 @@ impl Candidate {
             let outlasts_others = self.faults.len() > 1 && Some(entry.latest_end()) == end;
             entry.set_load_change(None);
             let class = faults::registry::by_name(&entry.fault);
-            if outlasts_others || class.is_some_and(|class| class.heal_time() <= QUICK_HEAL) {
+            if outlasts_others || class.is_some_and(|class| class.class().heal_time <= QUICK_HEAL) {
                 entry.duration += plan.attempt * 2;
             }
         }

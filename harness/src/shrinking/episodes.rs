@@ -49,7 +49,7 @@ pub(super) fn outages(
 ) -> Vec<Vec<Entry>> {
     let is_outage = |receipt: &&Receipt| {
         let class = faults::registry::by_name(&receipt.fault);
-        !receipt.cut.is_empty() || class.is_some_and(faults::Fault::takes_down)
+        !receipt.cut.is_empty() || class.is_some_and(|fault| fault.class().takes_down)
     };
     let outages = Vec::from_iter(receipts.iter().filter(is_outage).cloned());
     let last =
@@ -226,7 +226,7 @@ fn covers_nodes(earlier: &Receipt, later: &Receipt) -> bool {
 fn longest_wait(receipt: &Receipt) -> Option<Duration> {
     let aim = receipt.aim()?;
     let class = faults::registry::by_name(&receipt.fault)?;
-    Some(aim.within + class.heal_time())
+    Some(aim.within + class.class().heal_time)
 }
 
 /// Returns when to inject the fault of `receipt`, counted from the first of `receipts` and delayed by `waits`.
@@ -267,7 +267,7 @@ pub(super) fn fit_claims(entries: &mut [Entry], plan: &Plan) {
         // The leader is only polled for, so the node of a transfer may have seemed to lead already.
         for entry in entries.iter_mut().filter(|entry| entry.target == Target::Leader) {
             let class = faults::registry::by_name(&entry.fault);
-            if class.is_some_and(|class| class.power() == Capability::Transfer) {
+            if class.is_some_and(|class| class.class().power == Capability::Transfer) {
                 entry.target = Target::Follower;
             }
         }

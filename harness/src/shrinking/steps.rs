@@ -200,7 +200,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     let action = match faults::SmallForm::of(&entry.fault, &entry.how) {
         Some(form) => form.reproduction_step().to_owned(),
         None => faults::registry::by_name(&entry.fault)
-            .map(faults::Fault::reproduction_step)
+            .map(|fault| fault.class().reproduction_step.to_owned())
             .unwrap_or_default(),
     };
     let action = action.replace("LINKS", links(entry));

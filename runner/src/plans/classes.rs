@@ -141,14 +141,15 @@ fn all_usable_faults(
 
         // A system that does not expect message faults is ruled out below, with its own reason.
         let claims = &system.profile().faults;
-        let is_opt_in = claims.capabilities.contains(&fault.power()) && !claims.has_grpc_peers;
+        let is_opt_in =
+            claims.capabilities.contains(&fault.class().power) && !claims.has_grpc_peers;
         let reason_to_omit = if is_opt_in
             && !has_fast_rounds
-            && let Some(why) = fault.left_out_of_all()
+            && let Some(why) = fault.class().left_out_of_all
         {
             Some((why.to_owned(), OmissionCause::Unfit))
         } else {
-            let only_by_name = claims.why_only_by_name(fault.power());
+            let only_by_name = claims.why_only_by_name(fault.class().power);
             match applicable(*fault) {
                 Err(UnusableClass::Unavailable(why)) if only_by_name.is_none() => Some((
                     format!("unavailable here, because {why}"),
@@ -206,7 +207,7 @@ pub(super) fn check_applicable(
     kinds: &[NodeKind],
 ) -> Result<(), UnusableClass> {
     check_profile(fault, system)?;
-    if fault.needs_packets() && !local::can_use_packets(system) {
+    if fault.class().needs_packets && !local::can_use_packets(system) {
         return local::check_packets(system).map_err(UnusableClass::Ineffective);
     }
     kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
@@ -230,7 +231,7 @@ pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<()
 /// Checks that the states which `fault` restores, if any, can be compared with a history of this workload.
 fn check_workload(fault: &dyn Fault, workload: &str) -> Result<(), String> {
     match why_not_compared(workload) {
-        Some(why) if fault.power() == faults::Capability::Backups => Err(why),
+        Some(why) if fault.class().power == faults::Capability::Backups => Err(why),
         _ => Ok(()),
     }
 }

@@ -115,7 +115,8 @@ pub(super) fn with_layers(system: SharedSystem, layers: Layers) -> Result<Shared
 
 /// Checks that the system has the layers on which a class of faults acts. The error says why not.
 pub(super) fn check_fault(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
-    let is_possible = fault.power() != Capability::Shards || system.profile().shards.is_some();
+    let is_possible =
+        fault.class().power != Capability::Shards || system.profile().shards.is_some();
     is_possible.then_some(()).ok_or_else(|| "the run has no `--shards`".to_owned())
 }
 

@@ -83,20 +83,21 @@ impl FaultProfile {
     /// Takes a capability away, and notes the reason for each class of faults that needs it.
     pub(crate) fn rule_out(&mut self, capability: Capability, why: &'static str) {
         self.capabilities.retain(|listed| *listed != capability);
-        let classes = faults::registry::all().iter().filter(|fault| fault.power() == capability);
+        let classes =
+            faults::registry::all().iter().filter(|fault| fault.class().power == capability);
         self.impossible.extend(classes.map(|fault| (fault.name(), why)));
     }
 
     /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
     pub fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
-        if fault.is_own() {
+        if fault.class().is_own {
             return None;
         }
         // The last reason counts, because no claim in a file removes an obstacle that was found later.
         if let Some((_, why)) = self.impossible.iter().rfind(|(class, _)| *class == fault.name()) {
             return Some((*why).to_owned());
         }
-        let capability = fault.power();
+        let capability = fault.class().power;
         if self.capabilities.contains(&capability) {
             return None;
         }

@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::ShardMap;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
@@ -31,24 +31,18 @@ macro_rules! handover_class {
         pub struct $class;
 
         impl Fault for $class {
-            fn name(&self) -> &'static str {
-                $name
-            }
-
-            fn about(&self) -> &'static str {
-                $about
-            }
-
-            fn reproduction_step(&self) -> String {
-                $step.to_owned()
-            }
-
-            fn power(&self) -> Capability {
-                Capability::Shards
-            }
-
-            fn is_core(&self) -> bool {
-                true
+            fn class(&self) -> &Class {
+                const CLASS: Class = Class {
+                    about: $about,
+                    reproduction_step: $step,
+                    is_core: true,
+                    // The later handover waits for the earlier one.
+                    several_at_once: true,
+                    heal_time: Duration::from_secs(1),
+                    can_target_down_node: true,
+                    ..Class::new($name, Capability::Shards)
+                };
+                &CLASS
             }
 
             fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
@@ -61,19 +55,6 @@ macro_rules! handover_class {
             /// Returns no load, because a handover disables no node.
             fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
                 Load::Nodes(0)
-            }
-
-            /// The later handover waits for the earlier one.
-            fn several_at_once(&self) -> bool {
-                true
-            }
-
-            fn heal_time(&self) -> Duration {
-                Duration::from_secs(1)
-            }
-
-            fn can_target_down_node(&self) -> bool {
-                true
             }
 
             fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

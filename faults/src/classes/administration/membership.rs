@@ -12,7 +12,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Administration, Members, ObservedProcess, ProcessState};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -37,26 +37,19 @@ struct MembershipOptions {
     learner_ms: u64,
 }
 
+const CLASS: Class = Class {
+    about: "takes a node out of the cluster under load, ends its process and its data, and lets a new one in its place \
+         join as a learner and become a voter; several nodes leave in one change, but join one at a time",
+    reproduction_step: "remove NODES from the cluster, and add empty nodes instead after TIME",
+    fewest_nodes: (3, "with fewer than 3 nodes none can be spared"),
+    heal_time: Duration::from_secs(4),
+    takes_down: true,
+    ..Class::new(class_name::MEMBERSHIP, Capability::Membership)
+};
+
 impl Fault for Membership {
-    fn name(&self) -> &'static str {
-        class_name::MEMBERSHIP
-    }
-
-    fn about(&self) -> &'static str {
-        "takes a node out of the cluster under load, ends its process and its data, and lets a new one in its place \
-         join as a learner and become a voter; several nodes leave in one change, but join one at a time"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "remove NODES from the cluster, and add empty nodes instead after TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Membership
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 3).then(|| "with fewer than 3 nodes none can be spared".to_owned())
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
@@ -78,14 +71,6 @@ impl Fault for Membership {
             return Err(format!("one member must stay, and `{}` would remove all", entry.target));
         }
         Ok(())
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_secs(4)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

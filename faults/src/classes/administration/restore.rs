@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{BackupMode, Backups, Receipt, RestoreOutcome};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -45,26 +45,18 @@ impl Restore {
     }
 }
 
+const CLASS: Class = Class {
+    about: "takes backups while clients work, restores each as a new cluster of one node beside the run, and records its \
+         keys for the check `restores`; clients never move to the new cluster",
+    reproduction_step: "take backups from NODES for TIME, and restore each as a new cluster",
+    is_examination: true,
+    can_target_down_node: true,
+    ..Class::new(class_name::RESTORE, Capability::Backups)
+};
+
 impl Fault for Restore {
-    fn name(&self) -> &'static str {
-        class_name::RESTORE
-    }
-
-    fn about(&self) -> &'static str {
-        "takes backups while clients work, restores each as a new cluster of one node beside the run, and records its \
-         keys for the check `restores`; clients never move to the new cluster"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "take backups from NODES for TIME, and restore each as a new cluster".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Backups
-    }
-
-    fn is_examination(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
@@ -88,10 +80,6 @@ impl Fault for Restore {
             }
             _ => Ok(()),
         }
-    }
-
-    fn can_target_down_node(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::SnapshotTaken;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -20,26 +20,18 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Snapshot;
 
+const CLASS: Class = Class {
+    about: "has nodes take a snapshot now and compact their logs as after any other; how much of the log stays is the \
+         system's choice, so a node that was away need not receive the snapshot",
+    reproduction_step: "make NODES take a snapshot",
+    is_core: true,
+    can_target_down_node: true,
+    ..Class::new(class_name::SNAPSHOT, Capability::Snapshot)
+};
+
 impl Fault for Snapshot {
-    fn name(&self) -> &'static str {
-        class_name::SNAPSHOT
-    }
-
-    fn about(&self) -> &'static str {
-        "has nodes take a snapshot now and compact their logs as after any other; how much of the log stays is the \
-         system's choice, so a node that was away need not receive the snapshot"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "make NODES take a snapshot".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Snapshot
-    }
-
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
@@ -54,10 +46,6 @@ impl Fault for Snapshot {
     /// Returns no load, because a snapshot disables no node.
     fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
         Load::Nodes(0)
-    }
-
-    fn can_target_down_node(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -7,7 +7,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::Handover;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -18,30 +18,20 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Transfer;
 
+const CLASS: Class = Class {
+    about: "has the leader hand its leadership over to a node by name; all processes and links stay whole, so it does \
+         not test that the loss of a leader is noticed",
+    reproduction_step: "transfer the leadership to NODES",
+    fewest_nodes: (2, "a cluster of one node has no other node to lead"),
+    is_core: true,
+    moves_leadership: true,
+    can_target_down_node: true,
+    ..Class::new(class_name::TRANSFER, Capability::Transfer)
+};
+
 impl Fault for Transfer {
-    fn name(&self) -> &'static str {
-        class_name::TRANSFER
-    }
-
-    fn about(&self) -> &'static str {
-        "has the leader hand its leadership over to a node by name; all processes and links stay whole, so it does \
-         not test that the loss of a leader is noticed"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "transfer the leadership to NODES".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Transfer
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has no other node to lead".to_owned())
-    }
-
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
@@ -65,14 +55,6 @@ impl Fault for Transfer {
             ));
         }
         Ok(())
-    }
-
-    fn replaces_leader(&self, _draft: &Draft) -> bool {
-        true
-    }
-
-    fn can_target_down_node(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

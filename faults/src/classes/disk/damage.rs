@@ -10,7 +10,7 @@ use crate::class_name;
 use crate::classes::disks::{disks, first_not_running, kill_all};
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
+use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault};
 use crate::random::Random;
 use crate::target::Target;
 use serde_json::{Value, json};
@@ -24,30 +24,18 @@ macro_rules! damage_class {
         pub struct $class;
 
         impl Fault for $class {
-            fn name(&self) -> &'static str {
-                $name
-            }
-
-            fn about(&self) -> &'static str {
-                $about
-            }
-
-            fn reproduction_step(&self) -> String {
-                $step.to_owned()
-            }
-
-            fn power(&self) -> Capability {
-                Capability::Kill
-            }
-
-            fn wants_new_files(&self) -> bool {
-                matches!($damage, Damage::FlippedBit)
-            }
-
-            fn why_over_budget(&self, budget: &Budget) -> Option<String> {
-                let nothing = budget.damaged == 0;
-                nothing
-                    .then(|| "the system does not claim to survive damage to its files".to_owned())
+            fn class(&self) -> &Class {
+                const CLASS: Class = Class {
+                    about: $about,
+                    reproduction_step: $step,
+                    wants_new_files: matches!($damage, Damage::FlippedBit),
+                    claim: Some(Claim::Damage),
+                    heal_time: Duration::from_millis(1500),
+                    takes_down: true,
+                    damages_files: true,
+                    ..Class::new($name, Capability::Kill)
+                };
+                &CLASS
             }
 
             fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -67,18 +55,6 @@ macro_rules! damage_class {
                     return Ok(());
                 }
                 Err(format!("{hit} of {nodes} nodes would be damaged at once, at most {most} may"))
-            }
-
-            fn heal_time(&self) -> Duration {
-                Duration::from_millis(1500)
-            }
-
-            fn takes_down(&self) -> bool {
-                true
-            }
-
-            fn damages_files(&self) -> bool {
-                true
             }
 
             fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -18,7 +18,7 @@ use crate::classes::disks::{
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
 use crate::random::Random;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -50,22 +50,18 @@ enum FailingSyncs {
     NewFile,
 }
 
+const CLASS: Class = Class {
+    about: "fails an fsync of nodes with EIO and does not write its data, while a second one succeeds; a node may stop for \
+         that, and is restarted to read what is on disk",
+    reproduction_step: "make fsync fail on NODES with EIO, and restart after TIME",
+    heal_time: Duration::from_millis(800),
+    takes_down: true,
+    ..Class::new(class_name::DISK_ERROR, Capability::Disk)
+};
+
 impl Fault for DiskError {
-    fn name(&self) -> &'static str {
-        class_name::DISK_ERROR
-    }
-
-    fn about(&self) -> &'static str {
-        "fails an fsync of nodes with EIO and does not write its data, while a second one succeeds; a node may stop for \
-         that, and is restarted to read what is on disk"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "make fsync fail on NODES with EIO, and restart after TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Disk
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -76,14 +72,6 @@ impl Fault for DiskError {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         entry.options_or_default::<DiskErrorOptions>().map(drop)
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(800)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -16,7 +16,7 @@ use crate::classes::disks::{
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
@@ -35,22 +35,20 @@ struct DiskFullOptions {
     restart: bool,
 }
 
+const CLASS: Class = Class {
+    about: "fills the disks of some or all nodes for a while (ENOSPC); sometimes the nodes are killed \
+         before there is space again",
+    reproduction_step: "fill the disk of NODES for TIME",
+    // The fault has no effect until the nodes have used up their preallocated space.
+    shortest_duration: Duration::from_millis(2500),
+    heal_time: Duration::from_secs(1),
+    takes_down: true,
+    ..Class::new(class_name::DISK_FULL, Capability::Disk)
+};
+
 impl Fault for DiskFull {
-    fn name(&self) -> &'static str {
-        class_name::DISK_FULL
-    }
-
-    fn about(&self) -> &'static str {
-        "fills the disks of some or all nodes for a while (ENOSPC); sometimes the nodes are killed \
-         before there is space again"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "fill the disk of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Disk
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -76,19 +74,6 @@ impl Fault for DiskFull {
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
         let DiskFullOptions { .. } = entry.options()?;
         check_crash_budget(entry.target, nodes, budget)
-    }
-
-    /// The fault has no effect until the nodes have used up their preallocated space.
-    fn shortest_duration(&self) -> Duration {
-        Duration::from_millis(2500)
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_secs(1)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

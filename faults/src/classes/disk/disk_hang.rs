@@ -11,7 +11,7 @@ use crate::classes::disks::{command_all, disks, heal_all, prove_by_counter};
 use crate::disk::{DiskCommand, OperationKind, WatchCommand};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
 use crate::random::Random;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -28,21 +28,17 @@ struct DiskHangOptions {
     only: Option<OperationKind>,
 }
 
+const CLASS: Class = Class {
+    about: "blocks every operation on the data folder of nodes until it heals; the nodes keep communicating, and nothing is lost",
+    reproduction_step: "block all disk operations of NODES for TIME",
+    heal_time: Duration::from_millis(400),
+    takes_down: true,
+    ..Class::new(class_name::DISK_HANG, Capability::Disk)
+};
+
 impl Fault for DiskHang {
-    fn name(&self) -> &'static str {
-        class_name::DISK_HANG
-    }
-
-    fn about(&self) -> &'static str {
-        "blocks every operation on the data folder of nodes until it heals; the nodes keep communicating, and nothing is lost"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "block all disk operations of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Disk
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -53,14 +49,6 @@ impl Fault for DiskHang {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         entry.options_or_default::<DiskHangOptions>().map(drop)
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(400)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -8,7 +8,7 @@ use crate::classes::disks::{command_all, heal_all, prove_by_counter};
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
 use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -36,21 +36,16 @@ impl DiskSlow {
     }
 }
 
+const CLASS: Class = Class {
+    about: "makes every fsync of nodes take 100 to 400 ms longer; reads and writes stay fast, and nothing is lost",
+    reproduction_step: "slow down every fsync of NODES for TIME",
+    heal_time: Duration::from_millis(400),
+    ..Class::new(class_name::DISK_SLOW, Capability::Disk)
+};
+
 impl Fault for DiskSlow {
-    fn name(&self) -> &'static str {
-        class_name::DISK_SLOW
-    }
-
-    fn about(&self) -> &'static str {
-        "makes every fsync of nodes take 100 to 400 ms longer; reads and writes stay fast, and nothing is lost"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "slow down every fsync of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Disk
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -66,10 +61,6 @@ impl Fault for DiskSlow {
             return Ok(());
         }
         Err(format!("a sync may take 1 to {MAX_SYNC_DELAY_MS} ms longer, not {ms}"))
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(400)
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

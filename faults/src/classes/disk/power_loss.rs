@@ -17,7 +17,9 @@ use crate::disk::{DiskCommand, LostData, Torn, WatchCommand};
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, may_lose_several};
+use crate::fault::{
+    Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load, may_lose_several,
+};
 use crate::join::run_all;
 use crate::moments::{Aim, Moment};
 use crate::random::Random;
@@ -162,31 +164,22 @@ impl PowerLoss {
     }
 }
 
+const CLASS: Class = Class {
+    about: "cuts the power of some or all nodes during slow syncs or after a rename: unsynced data, names and lengths \
+         are lost, or survive in part; then they restart on what is left",
+    reproduction_step: "cut the power of NODES, so that unsynced data is lost, and restart after TIME",
+    claim: Some(Claim::Crashes),
+    is_core: true,
+    heal_time: Duration::from_millis(2000),
+    takes_down: true,
+    tests_crashes: true,
+    causes_recovery: true,
+    ..Class::new(class_name::POWER_LOSS, Capability::Disk)
+};
+
 impl Fault for PowerLoss {
-    fn name(&self) -> &'static str {
-        class_name::POWER_LOSS
-    }
-
-    fn about(&self) -> &'static str {
-        "cuts the power of some or all nodes during slow syncs or after a rename: unsynced data, names and lengths \
-         are lost, or survive in part; then they restart on what is left"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "cut the power of NODES, so that unsynced data is lost, and restart after TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Disk
-    }
-
-    fn why_over_budget(&self, budget: &Budget) -> Option<String> {
-        let nothing = budget.crash == 0;
-        nothing.then(|| "the system does not claim to survive a crash of a node".to_owned())
-    }
-
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -237,22 +230,6 @@ impl Fault for PowerLoss {
             ));
         }
         check_crash_budget(entry.target, nodes, budget)
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(2000)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
-    }
-
-    fn tests_crashes(&self) -> bool {
-        true
-    }
-
-    fn causes_recovery(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -12,7 +12,7 @@ use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::Environment;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, NodeKind};
 use crate::network::link::{ClientConnection, ClientRule, Heal, LinkRule, NetworkPlan};
 use crate::random::Random;
 use crate::target::Target;
@@ -100,22 +100,17 @@ struct ConnectionBytes {
     passed: [u64; 2],
 }
 
+const CLASS: Class = Class {
+    about: "holds what clients send to a node, what it answers, or both, for all of its clients or a single \
+         connection, then delivers it or resets the connections; the node's peers are not touched",
+    reproduction_step: "hold back the traffic between clients and NODES for TIME",
+    has_heals: true,
+    ..Class::new(class_name::CLIENT_CUT, Capability::Cut)
+};
+
 impl Fault for ClientCut {
-    fn name(&self) -> &'static str {
-        class_name::CLIENT_CUT
-    }
-
-    fn about(&self) -> &'static str {
-        "holds what clients send to a node, what it answers, or both, for all of its clients or a single \
-         connection, then delivers it or resets the connections; the node's peers are not touched"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "hold back the traffic between clients and NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Cut
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
@@ -142,10 +137,6 @@ impl Fault for ClientCut {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         entry.options_or_default::<ClientCutOptions>().map(drop)
-    }
-
-    fn has_heals(&self) -> bool {
-        true
     }
 
     /// If any node will do, returns the nodes without a client, on which a cut has no effect.

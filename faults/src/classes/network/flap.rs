@@ -9,7 +9,7 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::network::pace::FlapPeriod;
 use crate::network::shape::PartitionShape;
@@ -43,26 +43,21 @@ impl Default for FlapOptions {
 /// one is a partition.
 const PERIOD_MS: std::ops::RangeInclusive<u64> = 10..=10_000;
 
+const CLASS: Class = Class {
+    about: "holds the links of nodes and releases them, over and over with a fixed period; connections over them are \
+         kept or reset at each release, and a new one is accepted and waits for the next",
+    reproduction_step: "hold back and release LINKS in turns for TIME",
+    fewest_nodes: (2, "a cluster of one node has no link that could flap"),
+    // Returns enough time for two holds, even with the longest random period.
+    shortest_duration: Duration::from_millis(1200),
+    has_shapes: true,
+    has_heals: true,
+    ..Class::new(class_name::FLAP, Capability::Cut)
+};
+
 impl Fault for Flap {
-    fn name(&self) -> &'static str {
-        class_name::FLAP
-    }
-
-    fn about(&self) -> &'static str {
-        "holds the links of nodes and releases them, over and over with a fixed period; connections over them are \
-         kept or reset at each release, and a new one is accepted and waits for the next"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "hold back and release LINKS in turns for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Cut
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has no link that could flap".to_owned())
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
@@ -83,19 +78,6 @@ impl Fault for Flap {
             return Err("`held_ms` and `free_ms` of a flap are between 10 and 10000".to_owned());
         }
         Ok(())
-    }
-
-    /// Returns enough time for two holds, even with the longest random period.
-    fn shortest_duration(&self) -> Duration {
-        Duration::from_millis(1200)
-    }
-
-    fn has_shapes(&self) -> bool {
-        true
-    }
-
-    fn has_heals(&self) -> bool {
-        true
     }
 
     fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {

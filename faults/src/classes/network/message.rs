@@ -5,7 +5,7 @@ use crate::class_name;
 use crate::classes::traffic::links_touching;
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::message::{MessageCounts, MessageRule, Messages};
 use crate::network::link::Link;
 use crate::random::Random;
@@ -36,32 +36,20 @@ impl Message {
     }
 }
 
+const CLASS: Class = Class {
+    about: "loses, delays and reorders gRPC calls between nodes and their answers, whatever they contain; \
+         if the system claims to survive replays, it also repeats them, and disturbs single messages of a stream",
+    reproduction_step: "disturb single gRPC messages of NODES for TIME",
+    fewest_nodes: (2, "a cluster of one node sends no messages"),
+    left_out_of_all: Some(
+        "it needs a relay between the nodes; a system file adds it to `all` with `grpc_peers = true`",
+    ),
+    ..Class::new(class_name::MESSAGE, Capability::Message)
+};
+
 impl Fault for Message {
-    fn name(&self) -> &'static str {
-        class_name::MESSAGE
-    }
-
-    fn about(&self) -> &'static str {
-        "loses, delays and reorders gRPC calls between nodes and their answers, whatever they contain; \
-         if the system claims to survive replays, it also repeats them, and disturbs single messages of a stream"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "disturb single gRPC messages of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Message
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node sends no messages".to_owned())
-    }
-
-    fn left_out_of_all(&self) -> Option<&'static str> {
-        Some(
-            "it needs a relay between the nodes; a system file adds it to `all` with `grpc_peers = true`",
-        )
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {

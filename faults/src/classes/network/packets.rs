@@ -12,7 +12,7 @@ use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
 use crate::environment::{Disturbance, Packets};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
 use crate::network::link::Link;
 use crate::random::Random;
 use crate::target::Target;
@@ -66,38 +66,24 @@ macro_rules! packet_class {
         }
 
         impl Fault for $class {
-            fn name(&self) -> &'static str {
-                $name
-            }
-
-            fn about(&self) -> &'static str {
-                $about
-            }
-
-            fn reproduction_step(&self) -> String {
-                $step.to_owned()
-            }
-
-            fn power(&self) -> Capability {
-                Capability::Cut
-            }
-
-            fn needs_packets(&self) -> bool {
-                true
-            }
-
-            fn why_ineffective(&self, nodes: usize) -> Option<String> {
-                (nodes < 2).then(|| "a cluster of one node sends no packets between nodes".to_owned())
+            fn class(&self) -> &Class {
+                const CLASS: Class = Class {
+                    about: $about,
+                    reproduction_step: $step,
+                    needs_packets: true,
+                    fewest_nodes: (2, "a cluster of one node sends no packets between nodes"),
+                    can_target_down_node: true,
+                    // A delay must stay harmless, whatever the timers of the nodes are.
+                    scaled_options: Some(&[]),
+                    ..Class::new($name, Capability::Cut)
+                };
+                &CLASS
             }
 
             fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
                 let how: $options = entry.options_or_default()?;
                 $(check_range(stringify!($option), how.$option, $max)?;)?
                 check_range("percent", how.percent.into(), 100)
-            }
-
-            fn can_target_down_node(&self) -> bool {
-                true
             }
 
             fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
@@ -180,10 +166,6 @@ packet_class! {
         Load::Nodes(if how.delay_ms <= HARMLESS_DELAY_MS { 0 } else { entry.target.size(nodes) })
     }
 
-    /// A longer delay would disable the nodes, and the drawn fault counts as harmless.
-    fn scales_option(&self, _name: &str) -> bool {
-        false
-    }
 }
 
 fn check_range(option: &str, value: u64, max: u64) -> Result<(), String> {

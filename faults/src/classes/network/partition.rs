@@ -16,7 +16,7 @@ use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::{Environment, Shards};
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
 use crate::network::pace::AcceptPolicy;
 use crate::network::shape::{PartitionShape, splits};
@@ -168,31 +168,23 @@ impl Partition {
     }
 }
 
-impl Fault for Partition {
-    fn name(&self) -> &'static str {
-        class_name::PARTITION
-    }
-
-    fn about(&self) -> &'static str {
-        "holds the bytes of some links between nodes, one way or both, then delivers them in order \
+const CLASS: Class = Class {
+    about: "holds the bytes of some links between nodes, one way or both, then delivers them in order \
          or resets the connections, all or some; a new connection over a held link \
-         waits for the heal, or the call stays unanswered"
-    }
+         waits for the heal, or the call stays unanswered",
+    reproduction_step: "hold back LINKS for TIME",
+    fewest_nodes: (2, "a cluster of one node has no link to cut"),
+    is_core: true,
+    several_at_once: true,
+    has_shapes: true,
+    has_heals: true,
+    causes_recovery: true,
+    ..Class::new(class_name::PARTITION, Capability::Cut)
+};
 
-    fn reproduction_step(&self) -> String {
-        "hold back LINKS for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Cut
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has no link to cut".to_owned())
-    }
-
-    fn is_core(&self) -> bool {
-        true
+impl Fault for Partition {
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -261,28 +253,12 @@ impl Fault for Partition {
         if is_split { check_split(&side, nodes, budget) } else { Ok(()) }
     }
 
-    fn several_at_once(&self) -> bool {
-        true
-    }
-
-    fn has_shapes(&self) -> bool {
-        true
-    }
-
-    fn has_heals(&self) -> bool {
-        true
-    }
-
     fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
         let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
         let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
         let how = entry.options_or_default::<PartitionOptions>().unwrap_or_default();
         let chosen = if how.side.is_empty() { chosen } else { &how.side };
         shape.links(nodes, chosen, &mut random).into_iter().collect()
-    }
-
-    fn causes_recovery(&self) -> bool {
-        true
     }
 
     /// Returns the links that the shape cuts. In a sharded system, the option `from` limits them to

@@ -9,7 +9,7 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
 use crate::network::link::{ClientRule, LinkRule, NetworkPlan};
 use crate::network::pace::{Distribution, Pace};
 use crate::random::Random;
@@ -134,30 +134,21 @@ impl Slow {
     }
 }
 
+const CLASS: Class = Class {
+    about: "delays traffic to and from nodes: latency with jitter, a limited rate, small writes with pauses, \
+         or stalls as long as TCP waits when packets are lost; no packet is really lost",
+    reproduction_step: "delay the traffic of NODES for TIME",
+    is_core: true,
+    fewest_nodes: (2, "a cluster of one node has no link to slow down"),
+    can_target_down_node: true,
+    // The pause between two slices sets a rate, so it does not depend on the timers of the nodes.
+    scaled_options: Some(&["latency_ms", "jitter_ms"]),
+    ..Class::new(class_name::SLOW, Capability::Cut)
+};
+
 impl Fault for Slow {
-    fn name(&self) -> &'static str {
-        class_name::SLOW
-    }
-
-    fn about(&self) -> &'static str {
-        "delays traffic to and from nodes: latency with jitter, a limited rate, small writes with pauses, \
-         or stalls as long as TCP waits when packets are lost; no packet is really lost"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "delay the traffic of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Cut
-    }
-
-    fn is_core(&self) -> bool {
-        true
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has no link to slow down".to_owned())
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -175,15 +166,6 @@ impl Fault for Slow {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         entry.options_or_default::<SlowOptions>()?.check()
-    }
-
-    fn can_target_down_node(&self) -> bool {
-        true
-    }
-
-    /// The pause between two slices sets a rate, so it does not depend on the timers of the nodes.
-    fn scales_option(&self, name: &str) -> bool {
-        matches!(name, "latency_ms" | "jitter_ms")
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

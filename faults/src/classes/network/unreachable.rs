@@ -16,7 +16,7 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault};
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
 use crate::network::pace::AcceptPolicy;
 use crate::random::Random;
@@ -82,26 +82,17 @@ fn links_to(nodes: &[NodeId], chosen: &[NodeId]) -> impl Iterator<Item = Link> {
     chosen.iter().flat_map(move |&to| others(to).map(move |from| Link::new(from, to)))
 }
 
+const CLASS: Class = Class {
+    about: "blocks new connections to nodes: calls stay unanswered, are refused, or are accepted and reset; connections \
+         that exist go on, or are reset once when it begins; the nodes themselves can still dial others",
+    reproduction_step: "block new connections to NODES for TIME",
+    fewest_nodes: (2, "a cluster of one node has no peers that could call it"),
+    ..Class::new(class_name::UNREACHABLE, Capability::Cut)
+};
+
 impl Fault for Unreachable {
-    fn name(&self) -> &'static str {
-        class_name::UNREACHABLE
-    }
-
-    fn about(&self) -> &'static str {
-        "blocks new connections to nodes: calls stay unanswered, are refused, or are accepted and reset; connections \
-         that exist go on, or are reset once when it begins; the nodes themselves can still dial others"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "block new connections to NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Cut
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has no peers that could call it".to_owned())
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     /// Draws a fault that resets existing connections. Otherwise, callers would have no reason to reconnect.

@@ -15,7 +15,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CommandCall, CommandStep, Commands};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
@@ -58,8 +58,7 @@ impl FromIterator<&'static OwnClass> for OwnClasses {
 /// A fault class that is injected and healed by running the environment's [`Commands`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnClass {
-    name: &'static str,
-    kind: Option<String>,
+    class: Class,
     loses_node: bool,
     target: Option<Target>,
     lasts: Option<Duration>,
@@ -90,22 +89,18 @@ impl OwnClass {
         lasts: Option<Duration>,
     ) -> &'static Self {
         static KNOWN: Mutex<Vec<&OwnClass>> = Mutex::new(Vec::new());
-        let with_name = |name: &'static str| Self {
-            name,
-            kind: kind.map(str::to_owned),
-            loses_node,
-            target,
-            lasts,
-        };
-
         let mut known = KNOWN.lock();
-        for &class in known.iter() {
-            if class.name == name && *class == with_name(class.name) {
-                return class;
+        for &own in known.iter() {
+            let stated =
+                (own.class.name, own.class.only_kind, own.loses_node, own.target, own.lasts);
+            if stated == (name, kind, loses_node, target, lasts) {
+                return own;
             }
         }
 
-        let class: &Self = Box::leak(Box::new(with_name(name.to_owned().leak())));
+        let kind = kind.map(|kind| &*kind.to_owned().leak());
+        let class = constants(name.to_owned().leak(), kind, loses_node, lasts);
+        let class: &Self = Box::leak(Box::new(Self { class, loses_node, target, lasts }));
         known.push(class);
         class
     }
@@ -113,7 +108,7 @@ impl OwnClass {
     /// Returns whether the faults of the class delete the data of their nodes.
     #[must_use]
     pub fn deletes_data(&self) -> bool {
-        self.name == Self::WIPE || self.name == Membership.name()
+        deletes_data(self.name())
     }
 
     pub(crate) fn set_repeating(how: &mut Value) {
@@ -122,74 +117,80 @@ impl OwnClass {
 
     /// Returns whether the faults of the class only give a node work, for as long as their commands take.
     fn may_repeat(&self) -> bool {
-        self.power() == Capability::Snapshot && !self.takes_down() && self.lasts.is_none()
+        self.class().power == Capability::Snapshot
+            && !self.class().takes_down
+            && self.lasts.is_none()
     }
+}
 
-    /// Returns the built-in class whose place this one takes.
-    fn built_in(&self) -> Option<&'static dyn Fault> {
-        let classes: [&dyn Fault; 3] = [&Membership, &Transfer, &Snapshot];
-        classes.into_iter().find(|class| class.name() == self.name)
+fn deletes_data(name: &str) -> bool {
+    name == OwnClass::WIPE || name == Membership.name()
+}
+
+/// Returns the built-in class whose place a class with this name takes.
+fn built_in(name: &str) -> Option<&'static dyn Fault> {
+    let classes: [&dyn Fault; 3] = [&Membership, &Transfer, &Snapshot];
+    classes.into_iter().find(|class| class.name() == name)
+}
+
+/// Derives the constants of an own class from what its system states.
+fn constants(
+    name: &'static str,
+    only_kind: Option<&'static str>,
+    loses_node: bool,
+    lasts: Option<Duration>,
+) -> Class {
+    let takes_down = loses_node || deletes_data(name);
+    // No capability stands for commands. These are the closest ones, and nothing checks that a system grants them.
+    let power = if takes_down { Capability::Kill } else { Capability::Snapshot };
+    let model = match built_in(name) {
+        Some(built_in) => *built_in.class(),
+        None if deletes_data(name) => Class {
+            reproduction_step: "kill NODES, delete the data folder, and restart after TIME",
+            fewest_nodes: (2, "a single node has no peer to catch up from"),
+            ..Class::new(name, power)
+        },
+        None => Class {
+            reproduction_step: format!("run the commands of the fault `{name}` on NODES, for TIME")
+                .leak(),
+            ..Class::new(name, power)
+        },
+    };
+
+    Class {
+        about: "runs the commands that the system names for it",
+        reproduction_step: model.reproduction_step,
+        fewest_nodes: model.fewest_nodes,
+        moves_leadership: model.moves_leadership,
+        is_own: true,
+        only_kind,
+        // A user who defines a fault wants it in every run.
+        is_core: true,
+        shortest_duration: lasts.unwrap_or_default(),
+        heal_time: Duration::from_millis(if deletes_data(name) { 4000 } else { 500 }),
+        takes_down,
+        causes_recovery: takes_down,
+        ..Class::new(name, model.power)
     }
 }
 
 impl Fault for OwnClass {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn about(&self) -> &'static str {
-        "runs the commands that the system names for it"
-    }
-
-    fn reproduction_step(&self) -> String {
-        match self.built_in() {
-            Some(class) => class.reproduction_step(),
-            None if self.deletes_data() => {
-                "kill NODES, delete the data folder, and restart after TIME".to_owned()
-            }
-            None => format!("run the commands of the fault `{}` on NODES, for TIME", self.name),
-        }
-    }
-
-    /// No capability stands for commands. These are the closest ones, and nothing checks that a system grants them.
-    fn power(&self) -> Capability {
-        let closest = if self.takes_down() { Capability::Kill } else { Capability::Snapshot };
-        self.built_in().map_or(closest, Fault::power)
-    }
-
-    fn is_own(&self) -> bool {
-        true
-    }
-
-    fn only_kind(&self) -> Option<&str> {
-        self.kind.as_deref()
-    }
-
-    fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        if let Some(class) = self.built_in() {
-            return class.why_ineffective(nodes);
-        }
-        let is_alone = self.deletes_data() && nodes < 2;
-        is_alone.then(|| "a single node has no peer to catch up from".to_owned())
-    }
-
-    /// A user who defines a fault wants it in every run.
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &self.class
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        if let Some(class) = self.built_in() {
+        if let Some(class) = built_in(self.name()) {
             return class.draw(random, nodes, budget);
         }
         let drawn = if random.chance(50) { Target::Leader } else { Target::One };
         let duration = random.between(Duration::from_millis(300), Duration::from_secs(2));
         let draft = Draft::new(self.target.unwrap_or(drawn), nodes, self.lasts.unwrap_or(duration));
-        if self.takes_down() { draft } else { Draft { load: Load::Nodes(0), ..draft } }
+        if self.class().takes_down { draft } else { Draft { load: Load::Nodes(0), ..draft } }
     }
 
     fn load(&self, entry: &Entry, nodes: usize, _budget: &Budget) -> Load {
-        Load::Nodes(if self.takes_down() { entry.target.size(nodes) } else { 0 })
+        Load::Nodes(if self.class().takes_down { entry.target.size(nodes) } else { 0 })
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
@@ -202,27 +203,7 @@ impl Fault for OwnClass {
             return entry.options_or_default::<CommandOptions>().map(drop);
         }
         let check = |class: &dyn Fault| class.check(entry, nodes, budget);
-        self.built_in().map_or_else(|| entry.check_no_options(), check)
-    }
-
-    fn replaces_leader(&self, draft: &Draft) -> bool {
-        self.built_in().is_some_and(|class| class.replaces_leader(draft))
-    }
-
-    fn shortest_duration(&self) -> Duration {
-        self.lasts.unwrap_or_default()
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(if self.deletes_data() { 4000 } else { 500 })
-    }
-
-    fn takes_down(&self) -> bool {
-        self.loses_node || self.deletes_data()
-    }
-
-    fn causes_recovery(&self) -> bool {
-        self.takes_down()
+        built_in(self.name()).map_or_else(|| entry.check_no_options(), check)
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
@@ -255,7 +236,7 @@ impl Fault for OwnClass {
 
     /// A harmless command must not excuse the corruption that made its heal fail.
     fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
-        let evidence = json!({ "loses_node": self.takes_down() });
+        let evidence = json!({ "loses_node": self.class().takes_down });
         Some(Evidence { effective: false, reason: String::new(), evidence })
     }
 }
@@ -279,7 +260,7 @@ impl<'a> Player<'a> {
 
     /// Runs the command of a step for a node, and returns the last line that it printed.
     fn run(&self, step: CommandStep, node: NodeId, injected: &str) -> TryFuture<'a, String> {
-        let class = self.class.name.to_owned();
+        let class = self.class.name().to_owned();
         let injected = injected.to_owned();
         self.commands.run(node, CommandCall { class, step, injected, seed: self.seed })
     }

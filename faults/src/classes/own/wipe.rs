@@ -8,14 +8,14 @@ use super::{OwnClass, Player, statement};
 use crate::classes::disks::kill_all;
 use crate::environment::{CommandStep, ObservedProcess};
 use crate::error::EnvironmentError;
-use crate::fault::Evidence;
+use crate::fault::{Evidence, Fault};
 use history::NodeId;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 impl Player<'_> {
     fn changes_members(&self) -> bool {
-        self.class.name != OwnClass::WIPE
+        self.class.name() != OwnClass::WIPE
     }
 
     /// Takes the nodes out of service: removes them from the cluster, or else kills them.

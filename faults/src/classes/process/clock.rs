@@ -13,8 +13,8 @@
 //!
 //! A clock fault loses nothing, so it does not count towards the fault budget. Leases and timestamp ordering
 //! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
-//! scheduled together with a fault that isolates the leader ([`Fault::pairs_with_isolation`]). A stopped node may be
-//! hit too ([`Fault::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
+//! scheduled together with a fault that isolates the leader ([`Class::pairs_with_isolation`]). A stopped node may be
+//! hit too ([`Class::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
 //!
 //! The built-in systems get any skew, because the leases of the reference cluster and etcd use a
 //! monotonic clock (etcd-io/etcd#16432), and PostgreSQL's snapshots consist of transaction IDs.
@@ -24,7 +24,7 @@ use crate::clock::{ClockReading, Clocks, Skew};
 use crate::entry::Entry;
 use crate::environment::Receipt;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
@@ -172,28 +172,22 @@ impl Clock {
     }
 }
 
-impl Fault for Clock {
-    fn name(&self) -> &'static str {
-        class_name::CLOCK
-    }
-
-    fn about(&self) -> &'static str {
-        "sets the wall clock of nodes, once or back and forth, or makes their clocks run too fast or too slow within \
+const CLASS: Class = Class {
+    about: "sets the wall clock of nodes, once or back and forth, or makes their clocks run too fast or too slow within \
          the skew and the drift that the system claims to survive; the steady clocks never jump, and no wait ends \
-         early by the node's clocks"
-    }
+         early by the node's clocks",
+    reproduction_step: "change the clock of NODES for TIME",
+    claim: Some(Claim::ClockErrors),
+    pairs_with_isolation: true,
+    reaches_stopped: true,
+    // Steps and strobes are errors of a clock, so they do not depend on the timers of the nodes.
+    scaled_options: Some(&[]),
+    ..Class::new(class_name::CLOCK, Capability::Clock)
+};
 
-    fn reproduction_step(&self) -> String {
-        "change the clock of NODES for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Clock
-    }
-
-    fn why_over_budget(&self, budget: &Budget) -> Option<String> {
-        let nothing = !budget.wall_steps && budget.drift_ppm == 0;
-        nothing.then(|| "the system does not claim to survive clock errors".to_owned())
+impl Fault for Clock {
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -211,19 +205,6 @@ impl Fault for Clock {
 
     fn check(&self, entry: &Entry, _nodes: usize, budget: &Budget) -> Result<(), String> {
         ClockOptions::from_entry(entry)?.check(budget)
-    }
-
-    fn pairs_with_isolation(&self) -> bool {
-        true
-    }
-
-    fn reaches_stopped(&self) -> bool {
-        true
-    }
-
-    /// Steps and strobes are errors of a clock, so they do not depend on the timers of the nodes.
-    fn scales_option(&self, _name: &str) -> bool {
-        false
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -14,7 +14,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ProcessState};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -107,27 +107,20 @@ impl Crash {
     }
 }
 
+const CLASS: Class = Class {
+    about: "kills nodes with SIGKILL all at once, or one after the other with each back before the next, or again and \
+         again while they recover; the kernel keeps what they had written, so it does not test fsync",
+    reproduction_step: "kill NODES with SIGKILL, and restart on the same data within TIME",
+    claim: Some(Claim::Crashes),
+    heal_time: Duration::from_millis(1500),
+    takes_down: true,
+    tests_crashes: true,
+    ..Class::new(class_name::CRASH, Capability::Kill)
+};
+
 impl Fault for Crash {
-    fn name(&self) -> &'static str {
-        class_name::CRASH
-    }
-
-    fn about(&self) -> &'static str {
-        "kills nodes with SIGKILL all at once, or one after the other with each back before the next, or again and \
-         again while they recover; the kernel keeps what they had written, so it does not test fsync"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "kill NODES with SIGKILL, and restart on the same data within TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Kill
-    }
-
-    fn why_over_budget(&self, budget: &Budget) -> Option<String> {
-        let nothing = budget.crash == 0;
-        nothing.then(|| "the system does not claim to survive a crash of a node".to_owned())
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -176,18 +169,6 @@ impl Fault for Crash {
             ));
         }
         Ok(())
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(1500)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
-    }
-
-    fn tests_crashes(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

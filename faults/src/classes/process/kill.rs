@@ -12,7 +12,7 @@ use crate::classes::shutdown;
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState};
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -34,26 +34,22 @@ struct KillOptions {
     again_ms: Option<u64>,
 }
 
+pub(super) const CLASS: Class = Class {
+    about: "kills nodes with SIGKILL and starts them again on the data they left; the kernel keeps what \
+         they had written, so it does not test fsync",
+    reproduction_step: "kill NODES with SIGKILL, and restart on the same data after TIME",
+    is_core: true,
+    several_at_once: true,
+    heal_time: Duration::from_millis(600),
+    takes_down: true,
+    tests_crashes: true,
+    causes_recovery: true,
+    ..Class::new(class_name::KILL, Capability::Kill)
+};
+
 impl Fault for Kill {
-    fn name(&self) -> &'static str {
-        class_name::KILL
-    }
-
-    fn about(&self) -> &'static str {
-        "kills nodes with SIGKILL and starts them again on the data they left; the kernel keeps what \
-         they had written, so it does not test fsync"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "kill NODES with SIGKILL, and restart on the same data after TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Kill
-    }
-
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -78,26 +74,6 @@ impl Fault for Kill {
             }
             _ => Ok(()),
         }
-    }
-
-    fn several_at_once(&self) -> bool {
-        true
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(600)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
-    }
-
-    fn tests_crashes(&self) -> bool {
-        true
-    }
-
-    fn causes_recovery(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -13,7 +13,7 @@ use crate::classes::traffic;
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::random::Random;
 use crate::target::Target;
@@ -65,26 +65,22 @@ impl Pause {
     }
 }
 
+const CLASS: Class = Class {
+    about: "stops nodes with SIGSTOP and continues them with SIGCONT; their connections stay open and \
+         their clocks go on; some run again for a while before they can reach the other nodes",
+    reproduction_step: "stop NODES with SIGSTOP, and send SIGCONT after TIME",
+    is_core: true,
+    several_at_once: true,
+    heal_time: Duration::from_millis(100),
+    takes_down: true,
+    only_stops: true,
+    causes_recovery: true,
+    ..Class::new(class_name::PAUSE, Capability::Pause)
+};
+
 impl Fault for Pause {
-    fn name(&self) -> &'static str {
-        class_name::PAUSE
-    }
-
-    fn about(&self) -> &'static str {
-        "stops nodes with SIGSTOP and continues them with SIGCONT; their connections stay open and \
-         their clocks go on; some run again for a while before they can reach the other nodes"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "stop NODES with SIGSTOP, and send SIGCONT after TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Pause
-    }
-
-    fn is_core(&self) -> bool {
-        true
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -139,26 +135,6 @@ impl Fault for Pause {
             links.retain(|link| !is_internal(link));
         }
         links
-    }
-
-    fn several_at_once(&self) -> bool {
-        true
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(100)
-    }
-
-    fn takes_down(&self) -> bool {
-        true
-    }
-
-    fn only_stops(&self) -> bool {
-        true
-    }
-
-    fn causes_recovery(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -13,7 +13,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CpuShare, ProcessUsage, Processors};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
 use crate::join::run_all;
 use crate::random::Random;
 use history::NodeId;
@@ -69,22 +69,20 @@ struct ObservedNode {
     elapsed_ms: u64,
 }
 
+const CLASS: Class = Class {
+    about: "lets nodes run for only a part of every 100 ms by stopping and continuing them in turns: all threads of a \
+         node at once, which is coarser than competing for a processor",
+    reproduction_step: "stop and continue NODES every 100 ms for TIME",
+    heal_time: Duration::from_millis(200),
+    // No other fault may stop the node at the same time, because this fault would resume it.
+    takes_down: true,
+    only_stops: true,
+    ..Class::new(class_name::STARVE, Capability::Pause)
+};
+
 impl Fault for Starve {
-    fn name(&self) -> &'static str {
-        class_name::STARVE
-    }
-
-    fn about(&self) -> &'static str {
-        "lets nodes run for only a part of every 100 ms by stopping and continuing them in turns: all threads of a \
-         node at once, which is coarser than competing for a processor"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "stop and continue NODES every 100 ms for TIME".to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Pause
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -96,19 +94,6 @@ impl Fault for Starve {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         StarveOptions::from_entry(entry).map(drop)
-    }
-
-    fn heal_time(&self) -> Duration {
-        Duration::from_millis(200)
-    }
-
-    /// No other fault may stop the node at the same time, because this fault would resume it.
-    fn takes_down(&self) -> bool {
-        true
-    }
-
-    fn only_stops(&self) -> bool {
-        true
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

@@ -8,7 +8,7 @@ use crate::classes::disks::first_not_running;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ObservedVersion, Upgrades};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -50,23 +50,18 @@ impl Upgrade {
     }
 }
 
+const CLASS: Class = Class {
+    about: "stops nodes and starts them on their data as the variant of `--upgrade-to`, which they keep for the rest of \
+         the run; it runs no migration commands",
+    reproduction_step: "stop NODES with SIGTERM, and start the other version on the same data after TIME",
+    heal_time: super::kill::CLASS.heal_time,
+    takes_down: true,
+    ..Class::new(class_name::UPGRADE, Capability::Kill)
+};
+
 impl Fault for Upgrade {
-    fn name(&self) -> &'static str {
-        class_name::UPGRADE
-    }
-
-    fn about(&self) -> &'static str {
-        "stops nodes and starts them on their data as the variant of `--upgrade-to`, which they keep for the rest of \
-         the run; it runs no migration commands"
-    }
-
-    fn reproduction_step(&self) -> String {
-        "stop NODES with SIGTERM, and start the other version on the same data after TIME"
-            .to_owned()
-    }
-
-    fn power(&self) -> Capability {
-        Capability::Kill
+    fn class(&self) -> &Class {
+        &CLASS
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
@@ -80,14 +75,6 @@ impl Fault for Upgrade {
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
         entry.options_or_default::<UpgradeOptions>().map(drop)
-    }
-
-    fn heal_time(&self) -> Duration {
-        super::Kill.heal_time()
-    }
-
-    fn takes_down(&self) -> bool {
-        true
     }
 
     fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {

@@ -82,9 +82,11 @@ impl CallWatch {
     pub fn note_fault(&self, fault: &str, targets: &[NodeId]) {
         let Some(class) = registry::by_name(fault) else { return };
         let is_harmless = [class_name::SNAPSHOT, class_name::TRANSFER].contains(&fault);
-        let nodes = if class.damages_files() || fault == OwnClass::WIPE {
+        let nodes = if class.class().damages_files || fault == OwnClass::WIPE {
             targets.to_vec()
-        } else if class.power() == Capability::Membership || (class.is_own() && !is_harmless) {
+        } else if class.class().power == Capability::Membership
+            || (class.class().is_own && !is_harmless)
+        {
             Vec::new()
         } else {
             return;

@@ -40,13 +40,15 @@ fn can_share(one: &Entry, other: &Entry) -> bool {
     let means = |entry: &Entry| {
         let fault = registry::by_name(&entry.fault)?;
         let is_passing = matches!(
-            fault.power(),
+            fault.class().power,
             Capability::Cut | Capability::Message | Capability::Disk | Capability::Pause
         );
         // The first partitions measure the system, and so stay alone.
-        let is_ordinary =
-            is_passing && !fault.is_own() && !fault.takes_down() && !fault.has_shapes();
-        is_ordinary.then(|| (fault.power(), fault.needs_packets()))
+        let is_ordinary = is_passing
+            && !fault.class().is_own
+            && !fault.class().takes_down
+            && !fault.class().has_shapes;
+        is_ordinary.then(|| (fault.class().power, fault.class().needs_packets))
     };
     let has_other_means = means(one).zip(means(other)).is_some_and(|(one, other)| one != other);
     has_other_means && one.kind() == other.kind()

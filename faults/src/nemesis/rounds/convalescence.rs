@@ -77,6 +77,7 @@ impl Convalescence {
 /// Returns whether a node may return from a fault of this class without all that it had synced. The built-in change of
 /// members brings a new member instead, which must be safe at any moment.
 pub(super) fn loses_files(class: &str) -> bool {
-    registry::by_name(class)
-        .is_some_and(|fault| fault.damages_files() || fault.is_own() && restarts_nodes(fault))
+    registry::by_name(class).is_some_and(|fault| {
+        fault.class().damages_files || fault.class().is_own && restarts_nodes(fault)
+    })
 }

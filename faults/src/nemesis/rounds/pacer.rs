@@ -314,7 +314,8 @@ impl<'a> Pacer<'a> {
             && let [entry] = &mut schedule.entries[..]
         {
             // The opening of a fast system must not take the time of hundreds of its elections.
-            let least = registry::by_name(&entry.fault)?.shortest_duration().max(BRIEF_OPENING);
+            let least =
+                registry::by_name(&entry.fault)?.class().shortest_duration.max(BRIEF_OPENING);
             let enough = whole_milliseconds(self.assumed_failover() * 3 / 2);
             entry.duration = entry.duration.min(enough.max(least));
         }

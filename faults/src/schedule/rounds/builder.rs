@@ -127,11 +127,11 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn add_class(&mut self, fault: &dyn Fault) {
         let mut draft = self.draft(fault);
         let shortened = (draft.duration / 2).min(ms(1500));
-        draft.duration = shortened.max(fault.shortest_duration() * 2);
+        draft.duration = shortened.max(fault.class().shortest_duration * 2);
         let time = self.random.between(draft.duration / 2, draft.duration + ms(300));
         let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
         self.entries.push(entry);
-        let unseat_percent = if fault.is_core() { 70 } else { 30 };
+        let unseat_percent = if fault.class().is_core { 70 } else { 30 };
         if self.settings.nodes > 1 && self.random.chance(unseat_percent) {
             self.unseat_leader(Trigger::At { time });
         }
@@ -140,10 +140,10 @@ impl<'a> RoundBuilder<'a> {
     /// Adds one fault of this class that is just long enough to have an effect. A fault that would restart all nodes
     /// is drawn again, because that may take long.
     pub(super) fn add_brief(&mut self, fault: &dyn Fault) {
-        let is_quick = |draft: &Draft| !fault.takes_down() || draft.target != Target::All;
+        let is_quick = |draft: &Draft| !fault.class().takes_down || draft.target != Target::All;
         let quick = (0..MAX_DRAFTS).map(|_| self.draft(fault)).find(is_quick);
         let mut draft = quick.unwrap_or_else(|| self.draft(fault));
-        draft.duration = draft.duration.min(ms(1500)).max(fault.shortest_duration());
+        draft.duration = draft.duration.min(ms(1500)).max(fault.class().shortest_duration);
         let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
         self.entries.push(entry);
     }
@@ -250,18 +250,20 @@ impl<'a> RoundBuilder<'a> {
         let deposes_leader = registry::by_name(&first.fault).is_some_and(|fault| {
             let load = fault.load(&first, *nodes, budget);
             let draft = Draft { target, shape, heal, duration, load, how: how.clone() };
-            target == Target::Leader && fault.replaces_leader(&draft) && !restarts_nodes(fault)
+            target == Target::Leader
+                && fault.class().replaces_leader(&draft)
+                && !restarts_nodes(fault)
         });
 
         let round_end = self.entries.iter().map(expected_end).max().unwrap_or_default();
         for fault in self.settings.faults().unwrap_or_default() {
-            let entry = if fault.pairs_with_isolation() && deposes_leader {
+            let entry = if fault.class().pairs_with_isolation && deposes_leader {
                 let time = first.trigger.latest() + self.random.between(JOIN_DELAY, JOIN_DELAY * 2);
                 let duration_ms = duration.as_millis() as u64;
                 let step = step(fault.name(), Target::Leader, NOW, (duration_ms, duration_ms));
                 let entry = self.step_entry(&step, Trigger::At { time });
                 entry.map(|entry| Entry { same_as: Some(first.id), ..entry })
-            } else if fault.is_examination() && classes.len() < MANY_CLASSES {
+            } else if fault.class().is_examination && classes.len() < MANY_CLASSES {
                 let draft = Draft { duration: round_end, ..self.draft(fault) };
                 Some(self.entry(fault, draft, Trigger::At { time: Duration::ZERO }))
             } else {
@@ -286,8 +288,9 @@ impl<'a> RoundBuilder<'a> {
     /// the next snapshot would replace the files that a faulty recovery has damaged.
     fn add_restart(&mut self) {
         let mut entries = self.entries.iter().rev();
-        let last = entries
-            .find(|entry| registry::by_name(&entry.fault).is_some_and(Fault::causes_recovery));
+        let last = entries.find(|entry| {
+            registry::by_name(&entry.fault).is_some_and(|fault| fault.class().causes_recovery)
+        });
         let end = self.entries.iter().map(expected_end).max();
         let (Some(same_as), Some(end)) = (last.map(|entry| entry.id), end) else { return };
         if self.random.chance(RESTART_PERCENT) {
@@ -325,7 +328,7 @@ impl<'a> RoundBuilder<'a> {
         }
         let uses_disks =
             self.entries.iter().any(|entry| registry::needs(&entry.fault, Capability::Disk));
-        let is_second_disk_fault = uses_disks && fault.power() == Capability::Disk;
+        let is_second_disk_fault = uses_disks && fault.class().power == Capability::Disk;
         if !is_second_disk_fault {
             let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
             self.add_unless_active(entry);
@@ -348,7 +351,8 @@ impl<'a> RoundBuilder<'a> {
 
     /// Adds the entry, unless it would overlap a fault of its class and the class does not allow this.
     fn add_unless_active(&mut self, entry: Entry) {
-        let may_overlap = registry::by_name(&entry.fault).is_some_and(Fault::several_at_once);
+        let may_overlap =
+            registry::by_name(&entry.fault).is_some_and(|fault| fault.class().several_at_once);
         let is_active = |other: &Entry| {
             other.fault == entry.fault && entry.trigger.earliest() < expected_end(other)
         };
@@ -430,7 +434,7 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
         let mut scaled = entry.clone();
         let fault = registry::by_name(&entry.fault);
         for (name, option) in scaled.how.as_object_mut().into_iter().flatten() {
-            if fault.is_some_and(|fault| fault.scales_option(name)) {
+            if fault.is_some_and(|fault| fault.class().scales_option(name)) {
                 scale_option(option, option_factor);
             }
         }
@@ -445,9 +449,10 @@ fn on_leader_change(after: Duration) -> Trigger {
     Trigger::OnLeaderChange { armed: Duration::ZERO, after, latest: LEADER_CHANGE_WAIT + after }
 }
 
-/// Returns when the heal is usually complete. [`Fault::heal_time`] is an upper limit.
+/// Returns when the heal is usually complete. [`crate::Class::heal_time`] is an upper limit.
 fn expected_end(entry: &Entry) -> Duration {
-    let heal = registry::by_name(&entry.fault).map_or(Duration::ZERO, Fault::heal_time);
+    let heal =
+        registry::by_name(&entry.fault).map_or(Duration::ZERO, |fault| fault.class().heal_time);
     entry.latest_end() + heal / 2
 }
 

@@ -86,7 +86,7 @@ impl RoundOptions {
 
     /// Returns whether the faults of this class come before all others.
     fn favours(&self, fault: &dyn Fault) -> bool {
-        self.uses_udp && fault.needs_packets()
+        self.uses_udp && fault.class().needs_packets
     }
 }
 

@@ -61,7 +61,7 @@ pub(super) fn draw(
         let is_first = fault.name() == FOLLOWER_CUT.fault;
         let is_second = options.shuffles_opening && fault.name() == class_name::KILL;
         let early = [options.favours(*fault), is_first, is_second];
-        let value = [!restarts_nodes(*fault), fault.is_core(), fault.has_shapes()];
+        let value = [!restarts_nodes(*fault), fault.class().is_core, fault.class().has_shapes];
         let value = if options.shuffles_opening { [false; 3] } else { value };
         // The first criterion that differs decides. Ties keep their shuffled order.
         std::cmp::Reverse((early, value))

@@ -85,14 +85,14 @@ pub(super) fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, Strin
 /// Describes a fault: its effect, its requirements, whether this machine meets them, and why `all`
 /// may leave it out, if so.
 fn about_fault(fault: &dyn Fault) -> String {
-    let mut about = fault.about().to_owned();
-    if let Some(needs) = fault.needs() {
-        about.push_str(&match fault.check_prerequisites() {
+    let mut about = fault.class().about.to_owned();
+    if let Some(needs) = fault.class().power.needs() {
+        about.push_str(&match fault.class().power.check_prerequisites() {
             Ok(()) => format!(" [works on this machine; uses {needs}]"),
             Err(why) => format!(" [does not work on this machine: it needs {needs}; {why}]"),
         });
     }
-    if let Some(why) = fault.left_out_of_all() {
+    if let Some(why) = fault.class().left_out_of_all {
         about.push_str(&format!(" [`--faults all` may leave it out: {why}]"));
     }
     about

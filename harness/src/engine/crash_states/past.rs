@@ -86,13 +86,13 @@ impl Past {
         let Some(class) = faults::registry::by_name(&event.f) else { return };
         let nodes = Vec::<NodeId>::deserialize(&event.value["nodes"]).unwrap_or_default();
         let is_start = event.value["phase"] == "start";
-        if class.damages_files() {
+        if class.class().damages_files {
             self.damaged.extend(nodes);
-        } else if class.power() == Capability::Membership && !class.is_own() {
+        } else if class.class().power == Capability::Membership && !class.class().is_own {
             // The harness itself replaces the member, so its earlier states stay usable.
             self.note_replacement(nodes, event.time, is_start);
-        } else if (class.is_own() && class.takes_down())
-            || class.power() == Capability::Membership
+        } else if (class.class().is_own && class.class().takes_down)
+            || class.class().power == Capability::Membership
             || class.name() == faults::Upgrade.name()
         {
             // Until the fault ends, no state of these nodes counts as undisturbed.

@@ -169,7 +169,7 @@ fn may_have_damaged(receipt: &Receipt, time: Nanos, observations: &[Observation]
     }
     if receipt.fault != DiskError.name() {
         return match registry::by_name(&receipt.fault) {
-            Some(class) => class.damages_files(),
+            Some(class) => class.class().damages_files,
             // A wipe leaves no file behind. Any other commands of the user may do anything to a node that they lose.
             None => receipt.fault != OwnClass::WIPE && !receipt.has_harmless_commands(),
         };

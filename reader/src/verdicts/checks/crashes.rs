@@ -378,7 +378,8 @@ fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool
         if !fault.nodes.contains(&node) || fault.began > time {
             return false;
         }
-        let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
+        let damages =
+            registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files);
         let breaks_storage = damages || fault.fault == DiskError.name();
         (damages && is_in_effect(fault)) || (is_of_storage && breaks_storage)
     })

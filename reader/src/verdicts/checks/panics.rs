@@ -81,7 +81,8 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
     let mut earlier = facts.injections.iter().filter(|fault| fault.began <= time);
     is_judged
         || earlier.any(|fault| {
-            let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
+            let damages =
+                registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files);
             fault.nodes.contains(&node) && (damages || fault.fault == DiskError.name())
         })
 }

@@ -82,7 +82,7 @@ fn are_stale_reads_after_pause(revisions: &[Revision], injections: &[Injection])
     let is_pause = |injection: &&Injection| {
         let fault = faults::registry::by_name(&injection.fault);
         injection.ineffective.is_none()
-            && fault.is_some_and(|fault| fault.power() == Capability::Pause)
+            && fault.is_some_and(|fault| fault.class().power == Capability::Pause)
     };
     let was_paused = injections.iter().filter(is_pause).any(|pause| pause.start <= first.end);
     let is_read = |answer: &Revision| Properties::DEFAULT.reads.contains(&answer.f.as_str());

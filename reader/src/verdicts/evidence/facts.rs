@@ -101,19 +101,20 @@ impl Injection {
     /// Returns whether the fault ends the processes of its nodes, so that they keep only what is in their files.
     pub(crate) fn is_crash(&self) -> bool {
         self.fault == OwnClass::WIPE
-            || registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+            || registry::by_name(&self.fault).is_some_and(|fault| fault.class().tests_crashes)
     }
 
     /// Like [`Self::is_crash`], but includes the faults that restart their nodes on other files or programs.
     pub(crate) fn ends_processes(&self) -> bool {
         self.is_crash()
             || self.fault == faults::Upgrade.name()
-            || registry::by_name(&self.fault).is_some_and(Fault::damages_files)
+            || registry::by_name(&self.fault).is_some_and(|fault| fault.class().damages_files)
     }
 
     /// Returns whether the fault ends the processes of its nodes without a warning.
     pub(crate) fn tests_crashes(&self) -> bool {
-        self.form.is_none() && registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+        self.form.is_none()
+            && registry::by_name(&self.fault).is_some_and(|fault| fault.class().tests_crashes)
     }
 }
 

@@ -65,7 +65,7 @@ fn interrupts(other: &Receipt, fault: &Receipt) -> bool {
         && begins_in_time(other, fault)
         && begins_in_time(fault, other)
         && other.nodes.iter().any(|node| fault.nodes.contains(node))
-        && faults::registry::by_name(&other.fault).is_some_and(faults::Fault::takes_down)
+        && faults::registry::by_name(&other.fault).is_some_and(|fault| fault.class().takes_down)
 }
 
 fn from_event(id: u64, event: &Event) -> Injection {

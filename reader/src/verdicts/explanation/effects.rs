@@ -6,7 +6,7 @@
 
 use crate::verdicts::evidence::facts::{Course, Injection};
 use faults::class_name;
-use faults::{Fault, Receipt, registry};
+use faults::{Receipt, registry};
 use history::{Nanos, NodeId};
 use records::values::text::duration;
 use records::{ExitCause, Observation, Observed};
@@ -32,7 +32,8 @@ impl Injection {
         }
         // The evidence of an effect is collected when a fault is healed, so an unhealed fault has none.
         let lacks_evidence = is_injected && self.end.is_none();
-        let takes_down = registry::by_name(&self.fault).is_some_and(Fault::takes_down);
+        let takes_down =
+            registry::by_name(&self.fault).is_some_and(|fault| fault.class().takes_down);
         let may_have_ended_node =
             self.exits(observations).any(|(.., cause)| takes_down || cause != ExitCause::Fault);
         let mut crashes = self.during(observations).filter_map(Observation::crash);

@@ -104,11 +104,12 @@ impl Deployment {
             calls.note_fault(class, &nodes);
         }
         let class = faults::registry::by_name(class);
-        let kills = class.is_some_and(|class| class.takes_down() && !class.only_stops());
+        let kills =
+            class.is_some_and(|class| class.class().takes_down && !class.class().only_stops);
         let mut faults = self.inner.active_faults.lock();
         faults.calm_since = Instant::now();
         if phase == FaultPhase::Start {
-            if class.is_some_and(faults::Fault::takes_down) {
+            if class.is_some_and(|fault| fault.class().takes_down) {
                 faults.down.insert(id, nodes.clone());
             }
             // Every active fault has an entry, even if it kills no node.

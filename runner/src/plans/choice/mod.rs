@@ -79,8 +79,8 @@ pub(super) fn some_of_all(
 ) -> (Vec<String>, Vec<Omission>) {
     let is_core = |fault: &dyn Fault| {
         // `message` is available here only if the system's file asks for it.
-        let is_asked_for = fault.power() == Capability::Message;
-        fault.is_core() || is_asked_for || (uses_udp && fault.needs_packets())
+        let is_asked_for = fault.class().power == Capability::Message;
+        fault.class().is_core || is_asked_for || (uses_udp && fault.class().needs_packets)
     };
     let (core, others): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));

@@ -9,8 +9,8 @@ use std::time::Duration;
 fn all() -> Vec<String> {
     let classes = faults::registry::all().iter();
     let classes = classes.filter(|fault| {
-        !fault.needs_packets()
-            && fault.power() != faults::Capability::Shards
+        !fault.class().needs_packets
+            && fault.class().power != faults::Capability::Shards
             && !["message", "truncate", "upgrade"].contains(&fault.name())
     });
     classes.map(|fault| fault.name().to_owned()).collect()

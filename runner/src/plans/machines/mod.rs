@@ -200,7 +200,7 @@ impl Machines {
     /// Checks that the machines allow faults of this class. The error says why not.
     pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
         // An emulated machine has the rights that this one may lack, so only the system can rule a class out.
-        if self.is_emulated && (!fault.needs_packets() || local::can_use_packets(system)) {
+        if self.is_emulated && (!fault.class().needs_packets || local::can_use_packets(system)) {
             return Ok(());
         }
 
@@ -210,7 +210,7 @@ impl Machines {
             }
         }
 
-        if fault.power() == Capability::Message && local::can_use_packets(system) {
+        if fault.class().power == Capability::Message && local::can_use_packets(system) {
             if !self.hosts.is_empty() {
                 return Err("its relays run only on this machine; leave out `--hosts`".to_owned());
             }
@@ -218,16 +218,16 @@ impl Machines {
         }
 
         if self.hosts.is_empty() {
-            fault.check_prerequisites()?;
-            match fault.power() {
+            fault.class().power.check_prerequisites()?;
+            match fault.class().power {
                 Capability::Disk => local::check_disks(system)?,
                 Capability::Clock => local::check_clocks(system)?,
-                _ if fault.damages_files() => local::check_disks(system)?,
+                _ if fault.class().damages_files => local::check_disks(system)?,
                 _ => {}
             }
         }
 
-        if fault.needs_packets() { local::check_packets(system) } else { Ok(()) }
+        if fault.class().needs_packets { local::check_packets(system) } else { Ok(()) }
     }
 }
 

@@ -210,7 +210,7 @@ impl Plan {
     /// Sets the segment size. Some classes of faults need small segments.
     fn size_segments(&mut self) {
         let mut classes = self.faults.iter().filter_map(|class| faults::registry::by_name(class));
-        let small = classes.any(Fault::wants_new_files);
+        let small = classes.any(|fault| fault.class().wants_new_files);
         self.segment_bytes = match (small, self.varies_snapshots) {
             (false, _) => SEGMENT_BYTES,
             (true, false) => SMALL_SEGMENT_BYTES,

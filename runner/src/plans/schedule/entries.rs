@@ -48,10 +48,10 @@ fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
     if entry.latest_end() > work {
         return Err("it ends after the work does".to_owned());
     }
-    if entry.shape.is_some() && !fault.has_shapes() {
+    if entry.shape.is_some() && !fault.class().has_shapes {
         return Err(format!("a {} has no `shape`; leave it out", entry.fault));
     }
-    if entry.heal.is_some() && !fault.has_heals() {
+    if entry.heal.is_some() && !fault.class().has_heals {
         return Err(format!("a {} has no `heal`; leave it out", entry.fault));
     }
     Ok(())

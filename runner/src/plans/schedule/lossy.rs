@@ -5,7 +5,7 @@
 
 use crate::plans::Plan;
 use crate::systems::System;
-use faults::{Fault, Heal};
+use faults::Heal;
 
 impl Plan {
     /// Changes every fault that holds links between nodes, so that the held messages are never delivered. Does nothing
@@ -17,8 +17,9 @@ impl Plan {
         let rounds = self.record.rounds.iter_mut().map(|round| &mut round.schedule);
         let entries =
             rounds.chain([&mut self.record.schedule]).flat_map(|schedule| &mut schedule.entries);
-        let holds_links =
-            |class: &str| faults::registry::by_name(class).is_some_and(Fault::has_shapes);
+        let holds_links = |class: &str| {
+            faults::registry::by_name(class).is_some_and(|fault| fault.class().has_shapes)
+        };
         for entry in entries.filter(|entry| holds_links(&entry.fault)) {
             entry.heal = Some(Heal::Cut);
             // A sender that cannot connect would keep its messages until after the heal.

@@ -134,7 +134,8 @@ mod tests {
                 plan.check().unwrap();
 
                 let first = plan.schedules().find_map(|schedule| schedule.entries.first()).unwrap();
-                let crashes = faults::registry::by_name(&first.fault).unwrap().tests_crashes();
+                let crashes =
+                    faults::registry::by_name(&first.fault).unwrap().class().tests_crashes;
                 let is_outage = crashes
                     && first.target == Target::All
                     && !faults::Crash::is_rolling(&first.how);

@@ -222,10 +222,9 @@ impl Plan {
         }
         self.schedule.entries = steps;
 
-        let is_crowded =
-            self.schedule.entries.windows(2).any(|pair| {
-                pair[0].latest_end() + Upgrade.heal_time() > pair[1].trigger.earliest()
-            });
+        let is_crowded = self.schedule.entries.windows(2).any(|pair| {
+            pair[0].latest_end() + Upgrade.class().heal_time > pair[1].trigger.earliest()
+        });
         if is_crowded {
             return Err(refuse(&format!("the run is too short for {count} restarts"))
                 .hint("try a longer `--time`"));

@@ -190,10 +190,10 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         let known: Vec<&str> = registry::in_scope().iter().map(|fault| fault.name()).collect();
         format!("unknown fault `{}`; write one of {}", written.fault, known.join(", "))
     })?;
-    if written.shape.is_some() && !fault.has_shapes() {
+    if written.shape.is_some() && !fault.class().has_shapes {
         return Err(format!("a {} has no `shape`; leave it out", fault.name()));
     }
-    if written.heal.is_some() && !fault.has_heals() {
+    if written.heal.is_some() && !fault.class().has_heals {
         return Err(format!("a {} has no `heal`; leave it out", fault.name()));
     }
 
@@ -210,8 +210,10 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         duration,
         target: written.target.unwrap_or(Target::One),
         same_as: written.same_as,
-        shape: written.shape.or_else(|| fault.has_shapes().then_some(PartitionShape::Isolate)),
-        heal: written.heal.or_else(|| fault.has_heals().then(Default::default)),
+        shape: written
+            .shape
+            .or_else(|| fault.class().has_shapes.then_some(PartitionShape::Isolate)),
+        heal: written.heal.or_else(|| fault.class().has_heals.then(Default::default)),
         how: how.map_err(|error| format!("`how`: {error}"))?.unwrap_or_default(),
         seed: written.seed.unwrap_or(number),
     };

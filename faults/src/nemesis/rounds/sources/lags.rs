@@ -10,7 +10,6 @@ use super::promotion::{CLASSES, promote};
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
-use crate::fault::Fault;
 use crate::moments::{Catalog, Exploration, Moment, MomentLog};
 use crate::network::link::Heal;
 use crate::target::Target;
@@ -236,7 +235,8 @@ fn strike_return(
     let is_catch_up_step =
         |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
     if !composer.aim_at_rare(&mut crash, catalog, is_catch_up_step, (ARMED, longest_wait)) {
-        let heal_time = registry::by_name(&round[0].fault).map_or(Duration::ZERO, Fault::heal_time);
+        let heal_time = registry::by_name(&round[0].fault)
+            .map_or(Duration::ZERO, |fault| fault.class().heal_time);
         let delay = composer.random.between(Duration::ZERO, CATCH_UP.min(composer.failover));
         crash.trigger = at(returns_at + heal_time + delay);
         crash.target = absent;

@@ -20,7 +20,7 @@ const ARMED: usize = 2;
 
 /// Returns whether a class asks a node for work beside its service, as a snapshot and most own faults do.
 pub(super) fn is_maintenance(fault: &dyn Fault) -> bool {
-    fault.power() == Capability::Snapshot && !fault.takes_down()
+    fault.class().power == Capability::Snapshot && !fault.class().takes_down
 }
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl RoundSource for Maintenance {
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
 
-        let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
+        let duration = registry::by_name(&pattern.fault)?.class().shortest_duration.max(MARGIN);
         let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
         let is_first = !self.known.contains_key(&maintenance.fault);
         let needs_writes = is_first;

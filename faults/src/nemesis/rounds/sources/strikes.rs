@@ -69,7 +69,7 @@ impl Strikes {
         let explores_cluster = composer.playback.explores && composer.environment.nodes().len() > 1;
         let mut strike =
             composer.entry(if explores_cluster { &IN_CLUSTER } else { &CLASSES }, None)?;
-        let crashes = registry::by_name(&strike.fault)?.tests_crashes();
+        let crashes = registry::by_name(&strike.fault)?.class().tests_crashes;
         let settings = composer.settings_of(&strike);
         let random = &mut composer.random;
 

@@ -29,9 +29,9 @@ impl Condition {
     /// Returns what clients must have done around a fault of this class. The caller handles a crash of all nodes,
     /// which always needs a [`Self::Survivor`].
     pub(super) fn of(class: &str) -> Self {
-        match registry::by_name(class).map(|fault| (fault, fault.power())) {
+        match registry::by_name(class).map(|fault| (fault, fault.class().power)) {
             _ if class == OwnClass::WIPE || class == Upgrade.name() => Self::Survivor,
-            Some((fault, _)) if fault.damages_files() => Self::Survivor,
+            Some((fault, _)) if fault.class().damages_files => Self::Survivor,
             Some((_, Capability::Membership)) => Self::Survivor,
             Some((_, Capability::Cut | Capability::Message | Capability::Clock)) => Self::Overlap,
             _ => Self::Write,

@@ -5,7 +5,7 @@
 
 use super::Conditions;
 use crate::verdicts::{Check, Doubt, Durability, Subject, Verdict};
-use faults::{Budget, Capability, Fault, PowerLoss, Receipt, registry};
+use faults::{Budget, Capability, PowerLoss, Receipt, registry};
 use history::NodeId;
 use std::collections::BTreeMap;
 
@@ -97,7 +97,9 @@ fn why_untested(conditions: &Conditions<'_>) -> &'static str {
         "this workload or model cannot show a lost write"
     } else if conditions.outages().next().is_some() {
         "no write from before a crash of all nodes was read after it"
-    } else if planned.any(|class| registry::by_name(class).is_some_and(Fault::tests_crashes)) {
+    } else if planned
+        .any(|class| registry::by_name(class).is_some_and(|fault| fault.class().tests_crashes))
+    {
         "the nodes never crashed all at once"
     } else {
         "the faults include no kill, crash or power-loss"
@@ -123,7 +125,7 @@ pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> 
             }
         }
 
-        if registry::by_name(&receipt.fault).is_some_and(Fault::tests_crashes) {
+        if registry::by_name(&receipt.fault).is_some_and(|fault| fault.class().tests_crashes) {
             for node in &receipt.nodes {
                 suspects.entry(*node).and_modify(|restarts| *restarts += 1);
             }

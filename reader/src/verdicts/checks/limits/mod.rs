@@ -353,7 +353,8 @@ fn forced_stop(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 /// Returns `None` if the system must survive such a kill anyway: a requested fault tests crashes, or `crash_budget`
 /// lets all nodes of a cluster crash.
 fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> {
-    let tests_crashes = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
+    let tests_crashes =
+        |class: &String| registry::by_name(class).is_some_and(|fault| fault.class().tests_crashes);
     let is_durable_cluster = facts.nodes > 1 && crash_budget >= usize::from(facts.nodes);
     if is_durable_cluster || facts.requested.iter().any(tests_crashes) {
         return None;

@@ -73,7 +73,7 @@ fn stops(fault: &Injection, statement: &Statement, run: &ProgramRun) -> bool {
     let until = history::Nanos(statement.time.0.saturating_add(CONFIRMATION_NANOS));
     let capabilities = [Capability::Kill, Capability::Pause, Capability::Disk];
     // An unknown class is one of the system's own, whose commands may stop a node.
-    registry::by_name(&fault.fault).is_none_or(|class| capabilities.contains(&class.power()))
+    registry::by_name(&fault.fault).is_none_or(|class| capabilities.contains(&class.class().power))
         && statement.node.is_some_and(|node| fault.nodes.contains(&node))
         && fault.overlaps(run.began, until)
 }

@@ -3,7 +3,7 @@
 use crate::verdicts::Reason;
 use crate::verdicts::checks::replicas::listed;
 use crate::verdicts::evidence::facts::Facts;
-use faults::{Fault, registry};
+use faults::registry;
 use history::NodeId;
 use records::recovery::{Deficit, Delay, Duty};
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ pub(in crate::verdicts) fn doubt(facts: &Facts<'_>, delay: &Delay) -> Option<&'s
     let was_damaged = facts.injections.iter().any(|fault| {
         fault.nodes.contains(&node)
             && fault.start <= delay.wait.from
-            && registry::by_name(&fault.fault).is_some_and(Fault::damages_files)
+            && registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files)
     });
     match deficit {
         Deficit::RivalLeader => Some("; but they may lead different shards, or be fenced"),

@@ -216,7 +216,8 @@ impl Window {
 impl Harm {
     fn of(fault: &Injection) -> Self {
         let drops_writes = [faults::PowerLoss.name(), faults::DiskError.name()];
-        let takes_down = registry::by_name(&fault.fault).is_some_and(Fault::takes_down);
+        let takes_down =
+            registry::by_name(&fault.fault).is_some_and(|fault| fault.class().takes_down);
         if drops_writes.contains(&&*fault.fault) || damages_files(fault) {
             Self::LosesData
         } else if fault.ends_processes() {
@@ -232,7 +233,7 @@ impl Harm {
 /// Returns whether a fault changes or removes data that was synced. A node may meet that damage at any later time.
 pub(super) fn damages_files(fault: &Injection) -> bool {
     fault.fault == OwnClass::WIPE
-        || registry::by_name(&fault.fault).is_some_and(Fault::damages_files)
+        || registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files)
 }
 
 #[cfg(test)]

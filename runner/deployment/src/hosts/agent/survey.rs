@@ -39,8 +39,9 @@ pub(super) fn survey(
             .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")
     })?;
 
-    let obstacle =
-        |fault: &&dyn Fault| Some((fault.name().to_owned(), fault.check_prerequisites().err()?));
+    let obstacle = |fault: &&dyn Fault| {
+        Some((fault.name().to_owned(), fault.class().power.check_prerequisites().err()?))
+    };
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
     let cache = cache.root.clone();
     // The harness measures the round trip and fills it in.

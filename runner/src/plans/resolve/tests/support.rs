@@ -86,26 +86,26 @@ fn allowed(class: &str, system: &dyn System) -> Option<&'static dyn Fault> {
     system.own_classes().sync_scope(|| registry::by_name(class)).filter(|fault| {
         check_profile(*fault, system).is_ok()
             && kinds::admit(*fault, &system.kinds(NODES)[0]).is_ok()
-            && (!fault.needs_packets() || local::can_use_packets(system))
+            && (!fault.class().needs_packets || local::can_use_packets(system))
             && (class != Upgrade.name() || upgrade::has_variants(system))
     })
 }
 
 fn cell(class: &str, column: &Column) -> &'static str {
     let found = column.iter().find_map(|&(cell, system)| {
-        let why = system.profile().faults.why_only_by_name(allowed(class, system)?.power());
+        let why = system.profile().faults.why_only_by_name(allowed(class, system)?.class().power);
         Some(if why.is_some() { "by name" } else { cell })
     });
     found.unwrap_or("no")
 }
 
 fn rights(fault: &dyn Fault) -> &'static str {
-    match fault.power() {
+    match fault.class().power {
         Capability::Disk => "user namespaces, FUSE; root with compose",
         Capability::Clock => "`ptrace`; root with compose",
-        _ if fault.needs_packets() => "user namespaces",
-        _ if fault.damages_files() => "root with compose",
-        _ => fault.needs().unwrap_or("none"),
+        _ if fault.class().needs_packets => "user namespaces",
+        _ if fault.class().damages_files => "root with compose",
+        _ => fault.class().power.needs().unwrap_or("none"),
     }
 }
 
@@ -114,7 +114,7 @@ fn the_table_of_supported_faults_is_current() {
     let mut columns = vec![built_in("reference"), system_files(), compose_files()];
     columns.extend(["etcd", "postgres", "maelstrom"].map(built_in));
     let mut faults = registry::all().to_vec();
-    faults.sort_by_key(|fault| fault.power());
+    faults.sort_by_key(|fault| fault.class().power);
     let classes = faults.iter().map(|fault| (fault.name(), rights(*fault)));
 
     let mut page = INTRODUCTION.to_owned();

@@ -30,8 +30,8 @@ pub(in crate::plans) fn admit(fault: &dyn Fault, kind: &NodeKind) -> Result<(), 
     check_only_kind(fault, kind)?;
     let NodeKind { name, nodes, budget, .. } = kind;
     let nodes = nodes.len();
-    match fault.why_ineffective(nodes).or_else(|| fault.why_over_budget(budget)) {
-        Some(reason) => Err(reason),
+    match fault.class().why_unfit(nodes, budget) {
+        Some(reason) => Err(reason.to_owned()),
         None if budget.down == 0 => {
             Err(format!("the kind `{name}` can lose no node; see its `survives`"))
         }
@@ -67,7 +67,7 @@ fn check_clients(class: &str, kind: &NodeKind, all: &[KindProfile]) -> Result<()
 
 /// Checks that a class is not limited to another kind.
 pub(in crate::plans) fn check_only_kind(fault: &dyn Fault, kind: &NodeKind) -> Result<(), String> {
-    match fault.only_kind().filter(|only| *only != kind.name) {
+    match fault.class().only_kind.filter(|only| *only != kind.name) {
         Some(only) => Err(format!("`{}` is only for the kind `{only}`", fault.name())),
         None => Ok(()),
     }
@@ -140,7 +140,8 @@ impl Plan {
     pub(in crate::plans) fn check_targets(&self) -> Result<(), Failure> {
         if self.faults.is_empty() && !self.omitted.is_empty() {
             let core = self.omitted.iter().filter(|omission| {
-                faults::registry::by_name(&omission.fault).is_some_and(Fault::is_core)
+                faults::registry::by_name(&omission.fault)
+                    .is_some_and(|fault| fault.class().is_core)
             });
             return Err(Failure::usage(
                 "`--faults` would inject no fault: no class fits this system",

@@ -336,7 +336,7 @@ impl Lifecycle {
             Some(kind) if self.description.kinds.len() > 1 => self.kind_uses(kind, "data"),
             _ => self.uses("data"),
         };
-        self.deleting_classes().find(|class| !uses_data(class.only_kind())).map(Fault::name)
+        self.deleting_classes().find(|class| !uses_data(class.class().only_kind)).map(Fault::name)
     }
 
     /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.

@@ -142,7 +142,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
 
         // `same_as` ties an inner action to whichever node the outer action hits when it is played.
-        let may_be_tied = !action.is_own() || entry.target == Target::Node(node);
+        let may_be_tied = !action.class().is_own || entry.target == Target::Node(node);
         let hits_one_node = |entry: &Entry| entry.target.size(scope.nodes.len()) == 1;
         if place == Place::Same && may_be_tied && hits_one_node(&entry) {
             entry.same_as = match self.entries.first() {
@@ -160,13 +160,16 @@ impl<'a, 'run> Burst<'a, 'run> {
             return None;
         }
         let scope = self.composer.scope_of(&self.theme.pattern);
-        let node =
-            if action.is_own() { self.composer.pick(&scope.nodes)? } else { self.theme.focus };
+        let node = if action.class().is_own {
+            self.composer.pick(&scope.nodes)?
+        } else {
+            self.theme.focus
+        };
         let mut entry = self.draw(action, node, scope.leader())?;
         entry.id = self.entries.len() as u64 + 1;
         entry.trigger = at(Duration::ZERO);
         entry.duration = self.entries.iter().map(Entry::latest_end).max()?;
-        if action.is_own() {
+        if action.class().is_own {
             OwnClass::set_repeating(&mut entry.how);
         }
         let settings = self.composer.settings_of(&entry);
@@ -200,12 +203,12 @@ impl<'a, 'run> Burst<'a, 'run> {
         let is_for_many = entry.target.size(settings.nodes) > 1;
         entry.target = match (entry.target, is_leader) {
             _ if is_for_many && self.composer.random.chance(75) => return None,
-            (Target::Leader, Some(false)) if action.is_own() => return None,
+            (Target::Leader, Some(false)) if action.class().is_own => return None,
             (Target::LeaderMinority, Some(false))
             | (Target::Follower | Target::Followers, Some(true)) => return None,
             // The system may allow its command only for this role, which can move before the action begins.
-            (role @ (Target::Leader | Target::Follower), _) if action.is_own() => role,
-            (Target::One, _) if action.is_own() => Target::Node(node),
+            (role @ (Target::Leader | Target::Follower), _) if action.class().is_own => role,
+            (Target::One, _) if action.class().is_own => Target::Node(node),
             (Target::One | Target::Leader, Some(true)) => Target::Leader,
             (Target::One | Target::Leader | Target::Follower, _) => Target::Node(node),
             (several, _) => several,
@@ -225,7 +228,7 @@ impl<'a, 'run> Burst<'a, 'run> {
 
         // A command, such as a snapshot or a transfer, does its work when it is injected, so it need not last long.
         let is_command = matches!(
-            action.power(),
+            action.class().power,
             Capability::Snapshot | Capability::Backups | Capability::Shards | Capability::Transfer
         );
         let longest = match self.entries.first() {
@@ -234,7 +237,8 @@ impl<'a, 'run> Burst<'a, 'run> {
             None => self.theme.longest,
         };
 
-        let mut least = if action.tests_crashes() { SHORTEST_CRASH } else { SHORTEST_OTHER_FAULT };
+        let mut least =
+            if action.class().tests_crashes { SHORTEST_CRASH } else { SHORTEST_OTHER_FAULT };
         // The theme's limit was drawn on a logarithmic scale, and so is the duration below. Together
         // they would seldom outlast a timeout, so the outer action often gets at least half the limit.
         let is_outer_action = self.entries.is_empty();
@@ -242,13 +246,14 @@ impl<'a, 'run> Burst<'a, 'run> {
             least = least.max(whole_milliseconds(longest / 2));
         }
 
-        let has_stated_length = action.is_own() && !action.shortest_duration().is_zero();
+        let has_stated_length =
+            action.class().is_own && !action.class().shortest_duration.is_zero();
         if !has_stated_length {
             entry.duration = self
                 .composer
                 .any_magnitude(least, longest)
                 .max(least)
-                .max(action.shortest_duration());
+                .max(action.class().shortest_duration);
         }
     }
 
@@ -260,7 +265,8 @@ impl<'a, 'run> Burst<'a, 'run> {
             let mut both = [(other, class), (entry, action)];
             both.sort_by_key(|(entry, _)| entry.trigger.earliest());
             let [(first, first_class), (second, second_class)] = both;
-            let overlaps = second.trigger.earliest() < first.latest_end() + first_class.heal_time();
+            let overlaps =
+                second.trigger.earliest() < first.latest_end() + first_class.class().heal_time;
             let shares_node = *other_node == node || is_for_many(first) || is_for_many(second);
             !(overlaps && shares_node && crate::fault::excludes(first_class, second_class))
         })

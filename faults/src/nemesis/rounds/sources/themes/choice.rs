@@ -81,8 +81,8 @@ pub(super) fn choose(
     }
 
     // Most themes give a turn to what is new. The others go deep with the core classes, such as a system's own.
-    if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
-        classes.retain(|class| class.is_core());
+    if composer.random.chance(15) && classes.iter().any(|class| class.class().is_core) {
+        classes.retain(|class| class.class().is_core);
     }
 
     // Prefer a set of actions that was not played lately.
@@ -131,7 +131,9 @@ fn draw_background(
 ) -> Vec<&'static dyn Fault> {
     let mut background = Vec::new();
     if composer.random.chance(35) {
-        for &command in classes.iter().filter(|class| class.is_own() && is_maintenance(**class)) {
+        for &command in
+            classes.iter().filter(|class| class.class().is_own && is_maintenance(**class))
+        {
             if composer.random.chance(70) {
                 background.push(command);
             }

@@ -49,7 +49,7 @@ pub(super) fn is_new(
     timing: Timing,
     place: Place,
 ) -> bool {
-    let is_twin = first.name() == second.name() && !first.several_at_once();
+    let is_twin = first.name() == second.name() && !first.class().several_at_once;
     let cannot_overlap = is_twin || place == Place::Same && excludes(first, second);
     let is_possible = timing == Timing::After || !cannot_overlap;
     is_possible && !played.contains(&pair(first.name(), second.name(), timing, place))
