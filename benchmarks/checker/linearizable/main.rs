@@ -4,15 +4,13 @@
 //! cargo benchmark checker                            all rows, some minutes
 //! cargo benchmark checker -- 4 5                     these rows
 //! cargo benchmark checker -- --quick                 up to 100,000 operations, each once
-//! cargo benchmark checker -- 8 --plot cost.svg       row 8, and a picture of it
-//! cargo benchmark checker -- memory                  memory used, and counted against the limit
 //! ```
 //!
 //! Each row consists of a few long measurements of a whole check, not of many short ones. So this
 //! is a plain program without a benchmark framework. `families`, with `generate`, `clients` and
 //! `locks`, generates histories with known verdicts. `child` and `sample` run each check in a
-//! process of its own. `rows` and `scaling` define and print the measurements. `memory` measures
-//! memory limits, and `other_checkers` runs the other checkers.
+//! process of its own. `rows` defines and prints the measurements, and `other_checkers`
+//! runs the other checkers.
 //!
 //! The exit code is 1 if any verdict is wrong, because timing a wrong answer is meaningless. It is
 //! also 1 if a check of this crate crashed. A missed target or an undecided history is printed, but
@@ -26,24 +24,17 @@ mod clients;
 mod families;
 mod generate;
 mod locks;
-mod memory;
 mod other_checkers;
-mod plot;
 mod recipe;
 mod rows;
 mod sample;
-mod scaling;
 mod table;
 
-use memory::MEMORY;
 use rows::{Effort, ROWS};
 use std::process::ExitCode;
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{env, io};
 use table::print_line;
-
-/// The name of the row that `scaling` measures.
-const SCALING: &str = "8";
 
 const FULL: Effort =
     Effort { repetitions: 5, most_operations: 1_000_000, time_for_others: Duration::from_secs(5) };
@@ -55,7 +46,6 @@ struct Selection {
     effort: Effort,
     /// The rows to run, or all if empty.
     rows: Vec<String>,
-    plot: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -67,11 +57,6 @@ fn main() -> ExitCode {
             Some((recipe, tool)) => exit_code(sample::run(&recipe, tool).map(|()| true)),
             None => exit_code(Err("these are not the words of a parent".to_owned())),
         };
-    }
-    if let [first, words @ ..] = &arguments[..]
-        && first == memory::CHILD_FLAG
-    {
-        return exit_code(memory::child(words).map(|()| true));
     }
     match parse_selection(arguments) {
         Ok(selection) => exit_code(run(&selection).map_err(|error| error.to_string())),
@@ -92,29 +77,17 @@ fn exit_code(right: Result<bool, String>) -> ExitCode {
 }
 
 fn parse_selection(arguments: Vec<String>) -> Result<Selection, String> {
-    let mut selection = Selection { effort: FULL, rows: Vec::new(), plot: None };
-    let mut arguments = arguments.into_iter();
-    while let Some(argument) = arguments.next() {
+    let mut selection = Selection { effort: FULL, rows: Vec::new() };
+    for argument in arguments {
         match argument.as_str() {
             // Cargo adds this argument.
             "--bench" => {}
             "--quick" => selection.effort = QUICK,
-            "--plot" => {
-                selection.plot = Some(arguments.next().ok_or("`--plot` needs the name of a file")?);
-            }
-            row if row == SCALING
-                || row == MEMORY
-                || ROWS.iter().any(|known| known.name == row) =>
-            {
-                selection.rows.push(argument);
-            }
+            row if ROWS.iter().any(|known| known.name == row) => selection.rows.push(argument),
             _ => return Err(format!("unknown row or option `{argument}`")),
         }
     }
 
-    if selection.plot.is_some() && !selection.includes(SCALING) {
-        return Err("`--plot` draws row 8, which is not asked for".to_owned());
-    }
     Ok(selection)
 }
 
@@ -130,16 +103,6 @@ fn run(selection: &Selection) -> io::Result<bool> {
     print_line(&format!("{} keys at once; time and peak memory of a check", sample::threads()))?;
     for row in ROWS.iter().filter(|row| selection.includes(row.name)) {
         right &= row.run(selection.effort)?;
-    }
-    if selection.includes(MEMORY) {
-        right &= memory::run(selection.effort.most_operations)?;
-    }
-    if selection.includes(SCALING) {
-        let (lines, scaled) = scaling::run(selection.effort)?;
-        right &= scaled;
-        if let Some(file) = &selection.plot {
-            fs::write(file, plot::svg(&lines))?;
-        }
     }
     if !right {
         print_line("a verdict was wrong, or a check died: see above")?;

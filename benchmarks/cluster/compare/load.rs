@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use crate::Result;
-use crate::client::{Client, System, acknowledged, connect, read, write};
+use crate::client::{Client, System, acknowledged, connect, read};
 use crate::cpu::{self, CpuUsage};
 use crate::processes::Cluster;
 
@@ -40,8 +40,6 @@ pub(crate) enum Load {
     Write(usize),
     /// Unary linearizable reads from this many clients.
     Read(usize),
-    /// Writes on this many session streams, with this many outstanding operations on each.
-    WriteStream(usize, usize),
     /// Linearizable reads on this many session streams, with this many outstanding operations on
     /// each.
     ReadStream(usize, usize),
@@ -182,13 +180,13 @@ pub(crate) async fn window(
                 clients.spawn(unary(client, load, Keys(number as u64), Arc::clone(&meter)));
             }
         }
-        Load::WriteStream(streams, outstanding) | Load::ReadStream(streams, outstanding) => {
+        Load::ReadStream(streams, outstanding) => {
             for number in 0..streams {
                 let client = KvClient::new(connect(leader.client).await?);
                 let keys = Keys(number as u64);
                 let meter = Arc::clone(&meter);
                 clients.spawn(async move {
-                    if let Err(error) = session(client, load, outstanding, keys, &meter).await {
+                    if let Err(error) = session(client, outstanding, keys, &meter).await {
                         meter.results().complaints.insert(error.to_string(), 1);
                     }
                 });
@@ -214,7 +212,7 @@ pub(crate) async fn window(
     latencies_us.sort_unstable();
 
     let syncs = after.zip(syncs).map(|(after, before)| after - before);
-    if matches!(load, Load::Write(_) | Load::WriteStream(..)) && syncs == Some(0) {
+    if matches!(load, Load::Write(_)) && syncs == Some(0) {
         return Err("writes were acknowledged and nothing was synced".into());
     }
     Ok(Window { used, latencies_us, failures, syncs })
@@ -239,19 +237,12 @@ async fn unary(mut client: Client, load: Load, mut keys: Keys, meter: Arc<Meter>
 /// Runs a client with a session stream and a constant number of outstanding operations.
 async fn session(
     mut kv: KvClient<Channel>,
-    load: Load,
     outstanding: usize,
     mut keys: Keys,
     meter: &Meter,
 ) -> Result<()> {
     let (sender, calls) = mpsc::channel(outstanding);
-    let mut next = |id| {
-        let request = match load {
-            Load::ReadStream(..) => read(keys.next()),
-            _ => write(keys.next(), value()),
-        };
-        SessionRequest { id, call: Some(Call::Execute(request)) }
-    };
+    let mut next = |id| SessionRequest { id, call: Some(Call::Execute(read(keys.next()))) };
 
     let mut began = vec![Instant::now(); outstanding];
     for id in 0..outstanding as u64 {

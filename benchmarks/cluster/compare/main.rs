@@ -3,8 +3,7 @@
 //! ```text
 //! cargo benchmark cluster --bench compare                        all rows, some minutes
 //! cargo benchmark cluster --bench compare -- writes reads        these rows
-//! cargo benchmark cluster --bench compare -- --seconds 10 --rounds 5 --kills 20
-//! cargo benchmark cluster --bench compare -- --write ../docs/internals/results.md
+//! cargo benchmark cluster --bench compare -- --seconds 10 --rounds 5
 //! ```
 //!
 //! Each cluster consists of three processes on the loopback interface, with their data in the
@@ -25,15 +24,12 @@
 //! If `etcd` is not installed, only this cluster is measured. The exit code is 1 if the measurement
 //! failed.
 
-mod backup;
 mod client;
 mod cpu;
 mod etcd;
-mod failover;
 mod grpc;
 mod links;
 mod load;
-mod metrics;
 mod processes;
 mod relays;
 mod rows;
@@ -53,17 +49,11 @@ use tokio::signal::unix::{SignalKind, signal};
 
 type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
-/// The heading of the section that `--write` replaces.
-const SECTION: &str = "## Cluster beside etcd";
-
 /// The options from the command line.
 struct Options {
     rows: Vec<String>,
     window: Duration,
     rounds: usize,
-    kills: usize,
-    /// The file in which `--write` replaces a section; `None` without this option.
-    write: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -102,8 +92,7 @@ async fn until_stopped(work: impl Future<Output = Result<()>>) -> Result<()> {
 fn parse_arguments(arguments: &[String]) -> Result<Options> {
     let window = Duration::from_secs(5);
     let rounds = 3;
-    let kills = 20;
-    let mut options = Options { rows: Vec::new(), window, rounds, kills, write: None };
+    let mut options = Options { rows: Vec::new(), window, rounds };
 
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
@@ -113,8 +102,6 @@ fn parse_arguments(arguments: &[String]) -> Result<Options> {
             "--bench" => {}
             "--seconds" => options.window = Duration::from_secs(value()?.parse::<u64>()?.max(1)),
             "--rounds" => options.rounds = value()?.parse::<usize>()?.max(1),
-            "--kills" => options.kills = value()?.parse::<usize>()?.max(1),
-            "--write" => options.write = Some(value()?.clone()),
             row if ROWS.contains(&row) => options.rows.push(row.to_owned()),
             other => {
                 return Err(
@@ -149,7 +136,7 @@ async fn compare(options: &Options) -> Result<()> {
         print_line("etcd is not on the path: only this cluster is measured")?;
     }
 
-    let mut pair = Pair {
+    let pair = Pair {
         ours: Cluster::start(System::Ours).await?,
         etcd: match version {
             Some(_) => Some(Cluster::start(System::Etcd).await?),
@@ -159,28 +146,14 @@ async fn compare(options: &Options) -> Result<()> {
     let mut lines = Vec::new();
     for row in &options.rows {
         print_line(&format!("{row}:"))?;
-        lines.extend(rows::measure(row, &mut pair, options).await?);
+        lines.extend(rows::measure(row, &pair, options).await?);
     }
 
     let table = table::markdown(&lines);
-    print_line(&format!("\n{table}"))?;
-    match &options.write {
-        Some(file) => write_section(file, &format!("{setting}.\n\n{table}")),
-        None => Ok(()),
-    }
+    Ok(print_line(&format!("\n{table}"))?)
 }
 
 fn load_average() -> String {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split(' ').next().unwrap_or("unknown").to_owned()
-}
-
-/// Replaces a section of a Markdown file, up to the next heading of the same level, or appends it.
-fn write_section(file: &str, content: &str) -> Result<()> {
-    let text = fs::read_to_string(file)?;
-    let (before, rest) = text.split_once(SECTION).unwrap_or((&text, ""));
-    let after = rest.find("\n## ").map_or("", |at| &rest[at..]);
-    let after = if after.is_empty() { String::new() } else { format!("\n{}", after.trim_start()) };
-    fs::write(file, format!("{}\n\n{SECTION}\n\n{content}{after}", before.trim_end()))?;
-    Ok(())
 }

@@ -5,13 +5,10 @@
 //! process thus survives the benchmark, however it ends.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cluster::node::{self, Config};
@@ -44,21 +41,13 @@ pub(crate) struct Layout {
     pub(crate) relays: u32,
     pub(crate) shards: u32,
     pub(crate) election: Duration,
-    pub(crate) has_metrics: bool,
     /// Whether the nodes reach each other through [`Links`].
     pub(crate) has_links: bool,
 }
 
 impl Default for Layout {
     fn default() -> Layout {
-        Layout {
-            nodes: 3,
-            relays: 0,
-            shards: 0,
-            election: ELECTION,
-            has_metrics: false,
-            has_links: false,
-        }
+        Layout { nodes: 3, relays: 0, shards: 0, election: ELECTION, has_links: false }
     }
 }
 
@@ -76,9 +65,7 @@ pub(crate) struct Cluster {
 pub(crate) struct Member {
     pub(crate) peer: SocketAddr,
     pub(crate) client: SocketAddr,
-    pub(crate) metrics: Option<SocketAddr>,
     child: Option<Child>,
-    campaigns: Arc<Mutex<Vec<Instant>>>,
 }
 
 impl Drop for Member {
@@ -102,12 +89,6 @@ impl Member {
         }
     }
 
-    /// Returns the time at which the member's election timer first fired after `since`.
-    pub(crate) fn campaigned_after(&self, since: Instant) -> Option<Instant> {
-        let campaigns = self.campaigns.lock().unwrap_or_else(PoisonError::into_inner);
-        campaigns.iter().find(|at| **at > since).copied()
-    }
-
     /// Connects a client to the member.
     pub(crate) async fn connect(&self, system: System) -> Result<Client> {
         Ok(Client { system, connection: Connection::open(self.client).await? })
@@ -118,11 +99,6 @@ impl Cluster {
     /// Starts a cluster in the temporary directory and waits until it has a leader.
     pub(crate) async fn start(system: System) -> Result<Cluster> {
         Cluster::launch(system, Layout::default()).await
-    }
-
-    /// Starts this cluster with `--listen-metrics`, and waits until it has a leader.
-    pub(crate) async fn start_with_metrics() -> Result<Cluster> {
-        Cluster::start_with(Layout { has_metrics: true, ..Layout::default() }).await
     }
 
     /// Starts this cluster with another layout, and waits until it has a leader.
@@ -138,23 +114,17 @@ impl Cluster {
     async fn launch(system: System, layout: Layout) -> Result<Cluster> {
         // Keep all listeners open until every address is known, so that all ports are different.
         let mut ports = Vec::new();
-        for _ in 0..3 * layout.nodes {
+        for _ in 0..2 * layout.nodes {
             ports.push(TcpListener::bind((own_ip(), 0))?);
         }
         let addresses: Vec<_> =
             ports.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
-        let peers: Vec<_> = addresses.iter().copied().step_by(3).collect();
+        let peers: Vec<_> = addresses.iter().copied().step_by(2).collect();
         let links = if layout.has_links { Some(Links::start(&peers).await?) } else { None };
         drop(ports);
 
-        let member = |own: &[SocketAddr]| Member {
-            peer: own[0],
-            client: own[1],
-            metrics: layout.has_metrics.then_some(own[2]),
-            child: None,
-            campaigns: Arc::default(),
-        };
-        let members = addresses.chunks(3).map(member).collect();
+        let member = |own: &[SocketAddr]| Member { peer: own[0], client: own[1], child: None };
+        let members = addresses.chunks(2).map(member).collect();
         let mut cluster =
             Cluster { system, members, layout, links, directory: tempfile::tempdir()? };
 
@@ -172,18 +142,9 @@ impl Cluster {
             System::Ours => command.arg(NODE).args(self.node_arguments(place)),
             System::Etcd => command.arg(ETCD).args(self.etcd_arguments(place)),
         };
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = command.spawn()?;
-        let output = child.stderr.take();
         let log = File::create(self.directory.path().join(format!("n{}.log", place + 1)))?;
-        let member = &mut self.members[place];
-        member.child = Some(child);
-        let campaigns = Arc::clone(&member.campaigns);
-        let needle = match self.system {
-            System::Ours => "asks whether it could win",
-            System::Etcd => "is starting a new election",
-        };
-        thread::spawn(move || output.map(|output| watch_log(output, log, needle, &campaigns)));
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+        self.members[place].child = Some(command.spawn()?);
         Ok(())
     }
 
@@ -191,9 +152,7 @@ impl Cluster {
         let member = &self.members[place];
         let data = self.directory.path().join(format!("n{}", place + 1));
         let own = [(place + 1).to_string(), data.display().to_string()];
-        let metrics = member.metrics.map(|address| address.to_string()).unwrap_or_default();
-        let own =
-            own.into_iter().chain([member.peer.to_string(), member.client.to_string(), metrics]);
+        let own = own.into_iter().chain([member.peer.to_string(), member.client.to_string()]);
         let Layout { relays, shards, election, .. } = self.layout;
         let own =
             own.chain([relays.to_string(), shards.to_string(), election.as_millis().to_string()]);
@@ -273,22 +232,9 @@ fn own_ip() -> Ipv4Addr {
     Ipv4Addr::new(127, 1, high, low)
 }
 
-/// Writes the output of a member to its log file, and records when it campaigned.
-fn watch_log(output: ChildStderr, mut log: File, needle: &str, campaigns: &Mutex<Vec<Instant>>) {
-    for line in BufReader::new(output).lines().map_while(Result::ok) {
-        if line.contains(needle) {
-            campaigns.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
-        }
-        // The log file is only for developers who look into the directory while the benchmark runs,
-        // so errors are ignored.
-        drop(std::io::Write::write_all(&mut log, format!("{line}\n").as_bytes()));
-    }
-}
-
 /// Runs a node of this cluster until it ends.
 pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
-    let [id, data, peer, client, metrics, relays, shards, election_ms, peers @ ..] = arguments
-    else {
+    let [id, data, peer, client, relays, shards, election_ms, peers @ ..] = arguments else {
         return Err(
             "a node needs id, data directory, three addresses, three settings and peers".into()
         );
@@ -304,7 +250,6 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
         config.peers.insert(id.parse()?, address.parse()?);
     }
     let mut options = node::Options::default();
-    options.listen_metrics = (!metrics.is_empty()).then(|| metrics.parse()).transpose()?;
     options.relays = relays.parse()?;
     options.shards = shards.parse()?;
     Ok(node::run_with(config, options)?)

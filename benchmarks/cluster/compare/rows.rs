@@ -1,17 +1,13 @@
 //! The rows of the comparison table. The measurement windows of the two clusters alternate.
 
-use std::time::Duration;
-
 use crate::client::System;
-use crate::failover::{Downtime, kill_leader};
 use crate::load::{Load, Series, Window, fill, window};
 use crate::processes::Cluster;
 use crate::table::{Line, median, print_line};
 use crate::{Options, Result};
 
 /// The names of the rows.
-pub(crate) const ROWS: [&str; 9] =
-    ["writes", "session", "latency", "reads", "metrics", "backup", "failover", "relays", "shards"];
+pub(crate) const ROWS: [&str; 4] = ["writes", "reads", "relays", "shards"];
 
 /// The CPU usage allowed for other programs, in cores. Above this, the measured rates and latencies
 /// mean little.
@@ -51,7 +47,7 @@ impl Pair {
 }
 
 /// Prints the results of one window of the cluster that is called `system`.
-pub(crate) fn print_window(system: &str, load: Load, window: &Window) -> Result<()> {
+fn print_window(system: &str, load: Load, window: &Window) -> Result<()> {
     let load = format!("{load:?}");
     let syncs = window.syncs.map_or(String::new(), |syncs| format!(", {syncs} syncs"));
     let others = window.used.others_cores;
@@ -88,17 +84,12 @@ const PER_SECOND: &str = "/s";
 const MILLISECONDS: &str = "ms";
 
 /// Measures one row.
-pub(crate) async fn measure(row: &str, pair: &mut Pair, options: &Options) -> Result<Vec<Line>> {
+pub(crate) async fn measure(row: &str, pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     match row {
         "writes" => writes(pair, options).await,
-        "session" => session(pair, options).await,
-        "latency" => latency(pair, options).await,
         "reads" => reads(pair, options).await,
-        "backup" => crate::backup::measure(options).await,
         "relays" => crate::relays::measure(options).await,
-        "shards" => crate::shards::measure(options).await,
-        "metrics" => crate::metrics::measure(options).await,
-        _ => failover(pair, options).await,
+        _ => crate::shards::measure(options).await,
     }
 }
 
@@ -121,35 +112,6 @@ async fn writes(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     ])
 }
 
-/// Compares session streams with unary calls to etcd, which has no such streams. The number of
-/// outstanding operations is the same.
-async fn session(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
-    let ours = Series { system: System::Ours, load: Load::WriteStream(4, 64) };
-    let etcd = Series { system: System::Etcd, load: Load::Write(256) };
-    let windows = pair.alternate(options, &[ours, etcd]).await?;
-    let both = (&windows[0][..], &windows[1][..]);
-    let what =
-        |what: &str| format!("writes, 4 session streams of 64 (etcd: 256 clients, unary): {what}");
-    Ok(vec![
-        line(what("writes"), PER_SECOND, both, Window::per_second),
-        line(what("servers' CPU a write"), MICROSECONDS, both, Window::servers_us),
-        line(what("p50"), MILLISECONDS, both, |w| w.percentile(50)),
-        line(what("p99"), MILLISECONDS, both, |w| w.percentile(99)),
-    ])
-}
-
-async fn latency(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
-    let unary = Series { system: System::Ours, load: Load::Write(1) };
-    let etcd = Series { system: System::Etcd, load: Load::Write(1) };
-    let stream = Series { system: System::Ours, load: Load::WriteStream(1, 1) };
-    let windows = pair.alternate(options, &[unary, etcd, stream]).await?;
-    let p50 = |what: &str, ours: usize| {
-        let what = format!("one client: p50 of a write, {what}");
-        line(what, MILLISECONDS, (&windows[ours], &windows[1]), |w| w.percentile(50))
-    };
-    Ok(vec![p50("unary", 0), p50("session stream (etcd: unary)", 2)])
-}
-
 async fn reads(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     fill(&pair.ours).await?;
     if let Some(etcd) = &pair.etcd {
@@ -170,42 +132,4 @@ async fn reads(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
         ]);
     }
     Ok(lines)
-}
-
-async fn failover(pair: &mut Pair, options: &Options) -> Result<Vec<Line>> {
-    let mut ours = Vec::new();
-    let mut etcd = Vec::new();
-    for _ in 0..options.kills {
-        ours.push(print_downtime("ours", kill_leader(&mut pair.ours).await?)?);
-        if let Some(cluster) = &mut pair.etcd {
-            etcd.push(print_downtime("etcd", kill_leader(cluster).await?)?);
-        }
-    }
-    let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
-    let line = |what: &str, figure: &dyn Fn(&[Downtime]) -> f64| Line {
-        what: format!("leader killed, {} times: {what}", options.kills),
-        ours: figure(&ours),
-        etcd: (!etcd.is_empty()).then(|| figure(&etcd)),
-        unit: MILLISECONDS,
-    };
-    let gap = |gaps: &[Downtime]| median(gaps.iter().map(|gap| milliseconds(gap.whole)));
-    let after =
-        |gaps: &[Downtime]| percentile_95(gaps.iter().map(|gap| milliseconds(gap.from_timeout)));
-    let what = "first survivor's timeout to an acknowledged write, p95";
-    Ok(vec![line(what, &after), line("kill to an acknowledged write, median", &gap)])
-}
-
-fn print_downtime(system: &str, gap: Downtime) -> Result<Downtime> {
-    print_line(&format!(
-        "  {system} killed: {:?}, {:?} after the timeout",
-        gap.whole, gap.from_timeout
-    ))?;
-    Ok(gap)
-}
-
-/// Returns the 95th percentile (nearest rank).
-fn percentile_95(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_by(f64::total_cmp);
-    figures[(figures.len() * 95).div_ceil(100) - 1]
 }
