@@ -237,10 +237,6 @@ impl<S: Spec> DynCalls for TypedCalls<S> {
     }
 
     fn state_space(&self, states: usize) -> Box<dyn StateSpace + '_> {
-        let mut known = Interner::with_capacity(0);
-        for state in &self.states[..states] {
-            known.intern(state.clone());
-        }
-        Box::new(TypedStates { calls: &self.calls, known })
+        Box::new(TypedStates::new(&self.calls, &self.states[..states]))
     }
 }

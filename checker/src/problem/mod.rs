@@ -75,6 +75,16 @@ impl CallRow {
         self.leaves == Postcondition::Unchanged && self.needs != Precondition::Unclear
     }
 
+    /// Returns whether `state` meets the precondition, or `None` if the precondition is unclear.
+    pub(crate) fn is_possible_in(&self, state: StateId) -> Option<bool> {
+        match self.needs {
+            Precondition::Nothing => Some(true),
+            Precondition::Exactly(needed) => Some(state == needed),
+            Precondition::AnythingBut(avoided) => Some(state != avoided),
+            Precondition::Unclear => None,
+        }
+    }
+
     /// Returns whether the precondition and the postcondition describe the call completely.
     fn is_shaped(&self) -> bool {
         let has_simple_need =

@@ -26,6 +26,7 @@ pub(crate) struct SearchBuffers {
     pub(super) needed_states: Vec<u64>,
     pub(super) first_returning: Vec<(u64, u32)>,
     pub(super) unused: Vec<u32>,
+    pub(super) changes_state: Vec<bool>,
 }
 
 /// The size above which a search's allocations are freed instead of reused.
@@ -52,6 +53,7 @@ impl Search<'_> {
             needed_states: self.needed_states,
             first_returning: self.first_returning,
             unused: self.unused,
+            changes_state: self.changes_state,
         }
     }
 }

@@ -1,40 +1,36 @@
 //! The configurations that a search has already explored.
 //!
 //! A configuration consists of the moment (the position in the history), the linearized open calls,
-//! the state, the used calls of unknown outcome, and the absorbable blind calls (see `search`).
+//! the state, the used calls of unknown outcome, and the marked calls. A mark says that a call is
+//! absorbable (see `search`) or satisfied (see `unshaped`), so that it need not be linearized.
 //!
 //! Let configurations A and B have the same moment, linearized calls and state. A *dominates* B if
-//! A used fewer calls of unknown outcome and may absorb more calls. Every legal continuation of B
-//! is then also a continuation of A. So once A is explored, B can be skipped.
+//! A used fewer calls of unknown outcome and has more marks. Every legal continuation of B is then
+//! also a continuation of A. So once A is explored, B can be skipped.
 //!
-//! Rows are stored in one flat array and chained by (moment, linearized calls, state), so the
-//! memory use is known exactly.
+//! Rows are stored in one flat array and chained by (moment, linearized calls, state).
 
-use crate::hash::hash;
+use crate::hash::{hash, table_bytes};
 use crate::problem::{BitField, NONE};
+use hashbrown::HashTable;
 
 /// The configurations of one search.
 #[derive(Default)]
 pub(crate) struct Memo<'a> {
     /// The number of words in a configuration: a bit mask of linearized calls, a bit mask of
-    /// absorbable calls, and the counts of used calls of unknown outcome.
+    /// marked calls, and the counts of used calls of unknown outcome.
     width: usize,
     /// The number of words in a bit mask of open calls.
     slot_words: usize,
     /// The bit fields that count the used calls of unknown outcome. If `None`, dominance is off,
     /// and only equal configurations are skipped.
     fields: Option<&'a [BitField]>,
-    /// The first row of each hash chain, or [`NONE`]. The length is a power of two.
-    heads: Vec<u32>,
-    chains: usize,
+    /// The latest row of each chain.
+    heads: HashTable<u32>,
     /// Each row consists of one word with the moment and the state, and then the configuration.
     rows: Vec<u64>,
     next: Vec<u32>,
 }
-
-/// The initial number of heads and rows.
-const INITIAL_HEADS: usize = 64;
-const INITIAL_ROWS: usize = 16;
 
 impl Memo<'_> {
     /// Returns an empty memo that reuses the allocations of this one.
@@ -46,12 +42,9 @@ impl Memo<'_> {
     ) -> Memo<'_> {
         let Memo { mut heads, mut rows, mut next, .. } = self;
         heads.clear();
-        heads.resize(INITIAL_HEADS, NONE);
         rows.clear();
-        rows.reserve(INITIAL_ROWS * (width + 1));
         next.clear();
-        next.reserve(INITIAL_ROWS);
-        Memo { width, slot_words, fields, heads, chains: 0, rows, next }
+        Memo { width, slot_words, fields, heads, rows, next }
     }
 
     /// Returns the number of configurations.
@@ -61,46 +54,49 @@ impl Memo<'_> {
 
     /// Returns the memory use in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        (8 * self.rows.capacity() + 4 * (self.next.capacity() + self.heads.capacity())) as u64
+        let heads = table_bytes(self.heads.len(), self.heads.capacity(), size_of::<u32>());
+        heads + (8 * self.rows.capacity() + 4 * self.next.capacity()) as u64
     }
 
     /// Adds a configuration unless a known one dominates it. Returns whether it was added, and how
     /// many configurations were compared.
     pub(crate) fn add(&mut self, moment: u32, state: u32, configuration: &[u64]) -> (bool, u64) {
         let place = u64::from(moment) << 32 | u64::from(state);
-        // Keep the table at most half full, because `find` probes linearly.
-        if 2 * self.chains >= self.heads.len() {
-            self.grow();
-        }
-        let slot = self.find(place, &configuration[..self.slot_words]);
-        let mut row = self.heads[slot];
+        let linearized = &configuration[..self.slot_words];
+        let key = |row: &u32| {
+            let words = &self.rows[*row as usize * (self.width + 1)..];
+            (words[0], &words[1..=self.slot_words])
+        };
+        let rehash = |row: &u32| {
+            let (place, linearized) = key(row);
+            hash(place, linearized)
+        };
+        let is_chain = |row: &u32| key(row) == (place, linearized);
+        let entry = self.heads.entry(hash(place, linearized), is_chain, rehash);
+        let head = entry.or_insert(NONE).into_mut();
+
+        let mut row = *head;
         let mut compared = 1;
-        self.chains += usize::from(row == NONE);
         while row != NONE {
             compared += 1;
-            if self.dominates(self.row(row), configuration) {
+            let earlier = &self.rows[row as usize * (self.width + 1) + 1..][..self.width];
+            if dominates(earlier, configuration, self.slot_words, self.fields) {
                 return (false, compared);
             }
             row = self.next[row as usize];
         }
+
         let added = self.next.len() as u32;
         self.rows.push(place);
         self.rows.extend_from_slice(configuration);
-        self.next.push(self.heads[slot]);
-        self.heads[slot] = added;
+        self.next.push(std::mem::replace(head, added));
         (true, compared)
     }
 
-    /// Returns whether `earlier` may absorb every call that `later` may, and used no more calls of
-    /// unknown outcome in any class. Without dominance, the two must be equal.
-    fn dominates(&self, earlier: &[u64], later: &[u64]) -> bool {
-        let Some(fields) = self.fields else { return earlier == later };
-        let absorbable = self.slot_words..2 * self.slot_words;
-        let used = 2 * self.slot_words..self.width;
-        let fewer = &earlier[used.clone()];
-        let more = &later[used];
-        earlier[absorbable.clone()].iter().zip(&later[absorbable]).all(|(a, b)| b & !a == 0)
-            && (fewer == more || fields.iter().all(|field| field.get(fewer) <= field.get(more)))
+    /// Replaces the configuration that was added last by one that differs only in having more marks.
+    pub(crate) fn replace_last(&mut self, configuration: &[u64]) {
+        let start = self.rows.len() - self.width;
+        self.rows[start..].copy_from_slice(configuration);
     }
 
     /// Returns the position of a configuration in the history.
@@ -118,34 +114,22 @@ impl Memo<'_> {
         let start = row as usize * (self.width + 1) + 1;
         &self.rows[start..start + self.width]
     }
+}
 
-    /// Returns the position in `heads` of the chain for this moment, state and set of linearized
-    /// calls. If there is no such chain, returns the vacant position for it.
-    fn find(&self, moment_and_state: u64, linearized: &[u64]) -> usize {
-        let matches = |row: u32| {
-            let first_word = self.rows[row as usize * (self.width + 1)];
-            first_word == moment_and_state && self.row(row)[..self.slot_words] == *linearized
-        };
-        let mask = self.heads.len() - 1;
-        let mut slot = hash(moment_and_state, linearized) as usize & mask;
-        loop {
-            let row = self.heads[slot];
-            if row == NONE || matches(row) {
-                return slot;
-            }
-            slot = (slot + 1) & mask;
-        }
-    }
-
-    fn grow(&mut self) {
-        let doubled = vec![NONE; 2 * self.heads.len()];
-        let heads = std::mem::replace(&mut self.heads, doubled);
-        for row in heads.into_iter().filter(|row| *row != NONE) {
-            let place = self.rows[row as usize * (self.width + 1)];
-            let slot = self.find(place, &self.row(row)[..self.slot_words]);
-            self.heads[slot] = row;
-        }
-    }
+/// Returns whether `earlier` has every mark that `later` has, and used no more calls of unknown
+/// outcome in any class. Without `fields`, the two must be equal.
+fn dominates(
+    earlier: &[u64],
+    later: &[u64],
+    slot_words: usize,
+    fields: Option<&[BitField]>,
+) -> bool {
+    let Some(fields) = fields else { return earlier == later };
+    let marks = slot_words..2 * slot_words;
+    let fewer = &earlier[marks.end..];
+    let more = &later[marks.end..];
+    earlier[marks.clone()].iter().zip(&later[marks]).all(|(a, b)| b & !a == 0)
+        && (fewer == more || fields.iter().all(|field| field.get(fewer) <= field.get(more)))
 }
 
 #[cfg(test)]

@@ -23,7 +23,8 @@
 //!   return, so the one that was invoked first is tried.
 //!
 //! The remaining rules apply only if every call has a known precondition and postcondition
-//! ([`Problem::shaped`]). A *blind* call overwrites the state unconditionally, like a write.
+//! ([`Problem::shaped`]). Other problems have the rule *satisfy* instead, see `unshaped`. A *blind*
+//! call overwrites the state unconditionally, like a write.
 //!
 //! - **Absorb.** When a blind call is linearized, every other open blind call could have come right
 //!   before it without being observed. Each of these calls gets a mark. If a marked call is still
@@ -51,12 +52,13 @@ mod slots;
 mod state_uses;
 mod sweeps;
 mod transitions;
+mod unshaped;
 mod vectors;
 
+use crate::Postcondition;
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, StateId};
 use crate::problem::{CallRow, Event, NONE, Problem};
-use crate::{Postcondition, Precondition};
 pub(crate) use buffers::SearchBuffers;
 use memo::Memo;
 use slots::{Slots, slots_in};
@@ -100,6 +102,7 @@ pub(crate) struct Rules {
     /// Enables *absorb* and *nobody looks*, which depend on each other.
     pub(crate) absorb: bool,
     pub(crate) no_way_back: bool,
+    pub(crate) satisfy: bool,
     /// How many configurations the depth-first search may explore without progress before it
     /// switches to sweeps (`sweeps`). This affects only the search order, not the pruning.
     pub(crate) patience: usize,
@@ -112,6 +115,7 @@ impl Rules {
         symmetry: true,
         absorb: true,
         no_way_back: true,
+        satisfy: true,
         patience: 500,
     };
 }
@@ -157,12 +161,16 @@ const DEPTH: usize = 16;
 /// step, because the data no longer fits in the CPU cache.
 const CLASSES_A_STEP: usize = 64;
 
+/// Memory is charged in multiples of this many bytes, because all threads share the counter.
+const BYTES_A_CHARGE: u64 = 4_096;
+
 /// One way to continue from a blocked configuration: the call `row` is linearized next.
 #[derive(Clone, Copy)]
 struct Move {
     row: u32,
-    /// The state after the move. An absorbed call does not change the state.
+    /// The state after the move, or [`NONE`] if the call has yet to be run.
     state: StateId,
+    /// Whether the call is absorbed or dropped because of its mark. The state then stays the same.
     absorbed: bool,
 }
 
@@ -185,12 +193,13 @@ pub(crate) struct Search<'a> {
     /// The number of words in a bit mask of open calls.
     slot_words: usize,
     /// The number of words in a configuration: a bit mask of linearized calls, a bit mask of
-    /// absorbable calls, and the counts of used calls of unknown outcome.
+    /// marked calls, and the counts of used calls of unknown outcome.
     width: usize,
     moment: usize,
     state: StateId,
     masks: Vec<u64>,
     slots: Slots,
+    /// The rows that were linearized or satisfied, each with whether it was absorbed.
     path: Vec<(u32, bool)>,
     frames: Vec<Frame>,
     /// The move that led to each configuration in the memo.
@@ -213,6 +222,10 @@ pub(crate) struct Search<'a> {
     stamp: u64,
     /// A buffer for listing moves: the open calls that are not linearized yet.
     candidates: Vec<u32>,
+    /// For each row, whether it was seen to change a state, so that it is not tested for a mark.
+    changes_state: Vec<bool>,
+    /// The memory that is charged to the budget, in bytes.
+    held: u64,
     farthest: usize,
     transitions: Transitions<'a>,
 }
@@ -252,6 +265,8 @@ impl<'a> Search<'a> {
             unused: buffers.unused,
             stamp: 0,
             candidates: buffers.candidates,
+            changes_state: filled(buffers.changes_state, problem.rows.len(), !rules.satisfy),
+            held: 0,
             farthest: 0,
             transitions: Transitions::new(history, problem),
         }
@@ -307,6 +322,14 @@ impl<'a> Search<'a> {
     fn make_move(&mut self, next: Move, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         budget.spend(1)?;
         self.rewind();
+        let next = if next.state == NONE { self.run_move(next) } else { Some(next) };
+        budget.spend(self.transitions.take_uncharged_steps())?;
+        let Some(next) = next else {
+            // Running calls of unknown outcome fills a cache, even if they lead nowhere.
+            self.hold_memory(budget)?;
+            return Ok(false);
+        };
+
         self.last.chosen = next;
         if self.apply(next) {
             if self.advance(budget)? {
@@ -374,12 +397,17 @@ impl<'a> Search<'a> {
     /// Applies a move to the present configuration. Returns false if an answered call still needs
     /// the old state and no remaining call can restore it.
     fn apply(&mut self, chosen: Move) -> bool {
-        self.path.push((chosen.row, chosen.absorbed));
         self.mark_done(chosen.row);
         if !self.problem.shaped {
+            // A dropped call is in the path already, at the place of its mark.
+            if !chosen.absorbed {
+                self.path.push((chosen.row, false));
+            }
             self.state = chosen.state;
             return true;
         }
+
+        self.path.push((chosen.row, chosen.absorbed));
         let row = self.row(chosen.row);
         // The call is done, so it no longer counts as needing or leaving a state.
         self.state_uses.count(row, u32::wrapping_sub, 1);
@@ -428,9 +456,14 @@ impl<'a> Search<'a> {
         if !is_new {
             return Ok(());
         }
-        let transition_bytes = if self.problem.shaped { 0 } else { self.transitions.bytes() };
-        let tables = self.memo.bytes() + transition_bytes + self.sweeps.bytes();
-        budget.hold(tables + self.bytes())?;
+
+        if !self.problem.shaped {
+            let parent = self.frames.last().filter(|parent| parent.state == self.state);
+            self.mark_satisfied(parent.map_or(0, |parent| parent.moment));
+            self.memo.replace_last(&self.masks);
+        }
+        self.hold_memory(budget)?;
+
         let node = self.origins.len() as u32;
         self.origins.push(self.last);
         let first_move = self.moves.len();
@@ -444,6 +477,17 @@ impl<'a> Search<'a> {
         )?;
         self.push_frame(node, first_move);
         Ok(())
+    }
+
+    /// Charges the memory of the search to the budget.
+    fn hold_memory(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
+        let tables = self.memo.bytes() + self.transitions.bytes() + self.sweeps.bytes();
+        let bytes = (tables + self.bytes()).next_multiple_of(BYTES_A_CHARGE);
+        if bytes == self.held {
+            return Ok(());
+        }
+        self.held = bytes;
+        budget.hold(bytes)
     }
 
     /// Returns the approximate memory use of the stacks in bytes.
@@ -525,6 +569,11 @@ impl<'a> Search<'a> {
             || self.masks[row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
     }
 
+    /// Returns whether an open row has a mark: it is absorbable, or satisfied.
+    fn is_marked(&self, row: &CallRow) -> bool {
+        self.masks[self.slot_words + row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
+    }
+
     /// Returns one word of the bit mask of the open calls that are not linearized yet.
     fn waiting(&self, word: usize) -> u64 {
         self.slots.masks[word].occupied & !self.masks[word]
@@ -537,7 +586,7 @@ impl<'a> Search<'a> {
         previous == NONE || self.is_done(previous)
     }
 
-    /// Sets an answered call's linearized bit and clears its absorbable mark, or counts a call of
+    /// Sets an answered call's linearized bit and clears its mark, or counts a call of
     /// unknown outcome as used. `masks` holds these three parts in this order.
     fn mark_done(&mut self, place: u32) {
         let row = self.row(place);
@@ -570,23 +619,28 @@ impl<'a> Search<'a> {
 
     /// Returns whether a call is possible in the present state. Returns false if this is unclear.
     fn is_possible(&self, place: u32) -> bool {
-        match self.row(place).needs {
-            Precondition::Nothing => true,
-            Precondition::Exactly(state) => state == self.state,
-            Precondition::AnythingBut(state) => state != self.state,
-            Precondition::Unclear => false,
-        }
+        self.row(place).is_possible_in(self.state) == Some(true)
     }
 
     /// Returns the order that was found.
     ///
     /// `path` records an absorbed call, such as a write that no read saw, when the call returns. In
     /// the order, that call must come earlier: right before the write that overwrote its value.
+    ///
+    /// A satisfied call is in `path` twice if it was not dropped. Then the second place counts.
     fn order(&self) -> Vec<u32> {
+        let mut last_entries = vec![0; self.problem.rows.len()];
+        for (entry, &(place, _)) in self.path.iter().enumerate() {
+            last_entries[place as usize] = entry;
+        }
+
         let mut order: Vec<u32> = Vec::with_capacity(self.path.len());
         // The position in `order` of the last blind write, which is one that ignores the previous state.
         let mut last_blind = 0;
-        for &(place, absorbed) in &self.path {
+        for (entry, &(place, absorbed)) in self.path.iter().enumerate() {
+            if entry != last_entries[place as usize] {
+                continue;
+            }
             let row = self.row(place);
             if absorbed {
                 order.insert(last_blind, row.call);

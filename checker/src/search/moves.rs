@@ -1,12 +1,13 @@
 //! Lists the moves from a blocked configuration, the most promising first.
 //!
 //! The order is: the blocked call itself, open calls that lead to the state that the blocked call
-//! needs, the other open calls, and finally calls of unknown outcome.
+//! needs, the other open calls, and finally calls of unknown outcome. `unshaped` lists the moves of
+//! a problem without shapes.
 
 use super::slots::slots_in;
 use super::{Move, Search};
 use crate::key::StateId;
-use crate::problem::{CallRow, Event};
+use crate::problem::Event;
 use crate::{Postcondition, Precondition};
 
 /// What the open calls need in the present configuration.
@@ -112,7 +113,7 @@ impl Search<'_> {
     }
 
     /// Returns the next unused call of a class of unknown outcome, if it is already invoked.
-    fn first_unused(&self, class: usize) -> Option<u32> {
+    pub(super) fn first_unused(&self, class: usize) -> Option<u32> {
         let used = self.problem.fields[class].get(&self.masks[2 * self.slot_words..]);
         let place = *self.problem.unknown[class].get(used as usize)?;
         let invoked = (self.row(place).invoked as usize) < self.moment;
@@ -122,7 +123,7 @@ impl Search<'_> {
     /// Lists the moves of the blocked call itself: it is absorbed, or it takes effect now.
     fn list_blocked(&mut self, blocked: u32) {
         let row = self.row(blocked);
-        let absorbable = self.is_absorbable(row);
+        let absorbable = self.is_marked(row);
         if absorbable {
             self.moves.push(Move { row: blocked, state: self.state, absorbed: true });
         }
@@ -148,7 +149,7 @@ impl Search<'_> {
     fn hides_another(&self, hider: u32) -> bool {
         self.candidates.iter().any(|&place| {
             let row = self.row(place);
-            place != hider && self.may_follow(place) && row.is_blind() && !self.is_absorbable(row)
+            place != hider && self.may_follow(place) && row.is_blind() && !self.is_marked(row)
         })
     }
 
@@ -164,7 +165,7 @@ impl Search<'_> {
         let row = self.row(place);
         let Postcondition::Always(after) = row.leaves else { return };
         // Absorbing the call before its return frees its touching successor.
-        if row.followed && self.is_absorbable(row) {
+        if row.followed && self.is_marked(row) {
             self.moves.push(Move { row: place, state: self.state, absorbed: true });
         }
         // The rule *symmetry*: of interchangeable calls, only the first to return is tried.
@@ -193,49 +194,5 @@ impl Search<'_> {
         open_needs.avoid_present
             || !self.rules.absorb
             || self.needed_states[after as usize] == open_needs.stamp
-    }
-
-    fn is_absorbable(&self, row: &CallRow) -> bool {
-        self.masks[self.slot_words + row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
-    }
-
-    /// Lists the moves of a problem without shapes: those of the blocked call, of the other open
-    /// calls, and of the next unused call of each class of unknown outcome.
-    fn list_unshaped(&mut self, blocked: u32) {
-        match self.row(blocked).is_pure() {
-            true => self.list_unsettled(blocked),
-            false => self.list_steps(blocked),
-        }
-        for number in 0..self.candidates.len() {
-            let place = self.candidates[number];
-            // A pure call that is still open here is not possible in the present state, unless the
-            // rule *settle* is off.
-            if place != blocked && self.may_follow(place) {
-                if self.row(place).is_pure() {
-                    self.list_unsettled(place);
-                } else {
-                    self.list_steps(place);
-                }
-            }
-        }
-        for class in 0..self.problem.unknown.len() {
-            if let Some(place) = self.first_unused(class) {
-                self.list_steps(place);
-            }
-        }
-    }
-
-    /// Lists one move for each state that a call may lead to. A call of unknown outcome is listed
-    /// only where it changes the state.
-    fn list_steps(&mut self, place: u32) {
-        let row = self.row(place);
-        let after = self.transitions.next_states(place, row, self.state);
-        let mut number = 0;
-        while let Some(state) = self.transitions.state(after, number) {
-            if row.answered || state != self.state {
-                self.moves.push(Move { row: place, state, absorbed: false });
-            }
-            number += 1;
-        }
     }
 }

@@ -19,6 +19,9 @@
 //! remaining configurations are then tried depth first, starting with the farthest. Ties go to the
 //! configuration that used the fewest calls of unknown outcome, and then to the newest.
 //!
+//! A problem with neither shapes nor calls of unknown outcome is never swept. Its configurations
+//! would all rank the same, and sweeps were measured to make its search several times slower.
+//!
 //! The deferred configurations are kept sorted, so a sweep visits only one configuration per state,
 //! plus those that it takes.
 //!
@@ -33,7 +36,7 @@ use crate::hash::Table;
 use crate::key::StateId;
 use crate::problem::{Event, NONE};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// How many moments back the first sweep starts.
 const FIRST_LENGTH: usize = 32;
@@ -71,8 +74,7 @@ impl Deferred {
 
 /// The deferred configurations, and the progress of the sweeps.
 pub(super) struct Sweeps {
-    /// The deferred configurations, each with the number of moves already tried.
-    deferred: BTreeMap<Deferred, u32>,
+    deferred: BTreeSet<Deferred>,
     /// The same configurations, sorted so that the depth-first search continues with the last one.
     deepest: BTreeSet<(u32, Reverse<u64>, u32, StateId)>,
     /// The moment of the current sweep, or [`NONE`] if no sweep is running.
@@ -99,7 +101,7 @@ pub(super) struct Sweeps {
 impl Sweeps {
     pub(super) fn new() -> Self {
         Self {
-            deferred: BTreeMap::new(),
+            deferred: BTreeSet::new(),
             deepest: BTreeSet::new(),
             at: NONE,
             heads: BTreeSet::new(),
@@ -116,7 +118,7 @@ impl Sweeps {
     /// Returns the approximate memory use in bytes. There are two B-trees, and their nodes may be
     /// half empty, so the size of the entries is multiplied by 4.
     pub(super) fn bytes(&self) -> u64 {
-        (4 * self.deferred.len() * size_of::<(Deferred, u32)>()) as u64
+        (4 * self.deferred.len() * size_of::<Deferred>()) as u64
     }
 
     fn reset_size(&mut self) {
@@ -125,24 +127,24 @@ impl Sweeps {
         self.is_exhausted = false;
     }
 
-    fn add(&mut self, deferred: Deferred, tried: u32) {
+    fn add(&mut self, deferred: Deferred) {
         let Deferred { moment, group, used, node } = deferred;
-        self.deferred.insert(deferred, tried);
+        self.deferred.insert(deferred);
         self.deepest.insert((moment, Reverse(used), node, group));
         if moment == self.at {
             self.heads.insert((used, node, group));
         }
     }
 
-    fn remove(&mut self, deferred: Deferred) -> Option<(Deferred, u32)> {
+    fn remove(&mut self, deferred: Deferred) -> Option<Deferred> {
         let Deferred { moment, group, used, node } = deferred;
         self.deepest.remove(&(moment, Reverse(used), node, group));
-        self.deferred.remove(&deferred).map(|tried| (deferred, tried))
+        self.deferred.take(&deferred)
     }
 
     /// Returns the first moment in `from..=to` that has a deferred configuration.
     fn next_moment(&self, from: usize, to: usize) -> Option<usize> {
-        let (deferred, _) = self.deferred.range(Deferred::first_at(from, 0)..).next()?;
+        let deferred = self.deferred.range(Deferred::first_at(from, 0)..).next()?;
         Some(deferred.moment as usize).filter(|moment| *moment <= to)
     }
 
@@ -154,7 +156,7 @@ impl Sweeps {
         // A group is the configurations that share a quota. Its best member sorts first, and
         // becomes its head.
         let mut from = Deferred::first_at(moment, 0);
-        while let Some((&head, _)) = self.deferred.range(from..).next()
+        while let Some(&head) = self.deferred.range(from..).next()
             && head.moment == self.at
         {
             self.heads.insert((head.used, head.node, head.group));
@@ -164,8 +166,7 @@ impl Sweeps {
     }
 
     /// Removes and returns the best configuration at this moment among the groups with quota left.
-    /// Also returns how many of its moves were tried already.
-    fn take_best(&mut self) -> Option<(Deferred, u32)> {
+    fn take_best(&mut self) -> Option<Deferred> {
         while let Some((used, node, group)) = self.heads.pop_first() {
             let taken = self.taken.entry(group).or_default();
             if *taken == self.width {
@@ -175,8 +176,8 @@ impl Sweeps {
             let has_quota_left = *taken < self.width;
             let best = self.remove(Deferred { moment: self.at, group, used, node });
             // The next configuration of the same group becomes a candidate.
-            if let Some((best, _)) = best
-                && let Some((next, _)) = self.deferred.range(best..).next()
+            if let Some(best) = best
+                && let Some(next) = self.deferred.range(best..).next()
                 && has_quota_left
                 && (next.moment, next.group) == (self.at, group)
             {
@@ -188,7 +189,7 @@ impl Sweeps {
     }
 
     /// Removes and returns the configuration with which the depth-first search continues.
-    fn take_deepest(&mut self) -> Option<(Deferred, u32)> {
+    fn take_deepest(&mut self) -> Option<Deferred> {
         let &(moment, Reverse(used), node, group) = self.deepest.last()?;
         self.remove(Deferred { moment, group, used, node })
     }
@@ -198,6 +199,10 @@ impl Search<'_> {
     /// Returns whether the depth-first search has explored too many configurations without getting
     /// farther.
     pub(super) fn makes_no_progress(&mut self) -> bool {
+        if !self.problem.shaped && self.problem.unknown.is_empty() {
+            return false;
+        }
+
         let sweeps = &mut self.sweeps;
         if self.farthest > sweeps.farthest {
             sweeps.farthest = self.farthest;
@@ -210,14 +215,12 @@ impl Search<'_> {
 
     /// Defers every configuration that has untried moves.
     pub(super) fn defer_all(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
-        let mut start = 0;
         for place in 0..self.frames.len() {
             let Frame { node, next, end, .. } = self.frames[place];
             if next < end {
                 budget.spend(self.copy_steps())?;
-                self.sweeps.add(self.deferred(node), (next - start) as u32);
+                self.sweeps.add(self.deferred(node));
             }
-            start = end;
         }
         self.frames.clear();
         self.saved.clear();
@@ -261,8 +264,8 @@ impl Search<'_> {
             self.sweeps.width += self.sweeps.width / 2;
         }
 
-        if let Some((deferred, tried)) = self.sweeps.take_deepest() {
-            self.visit(deferred, tried, budget)?;
+        if let Some(deferred) = self.sweeps.take_deepest() {
+            self.visit(deferred, budget)?;
         }
         self.sweeps.explored_at_farthest = self.memo.len();
         Ok(false)
@@ -275,8 +278,8 @@ impl Search<'_> {
         let end = self.farthest + MOMENTS_BEYOND;
         while let Some(moment) = self.sweeps.next_moment(from, end) {
             budget.spend(self.sweeps.begin_moment(moment))?;
-            while let Some((deferred, tried)) = self.sweeps.take_best() {
-                self.visit(deferred, tried, budget)?;
+            while let Some(deferred) = self.sweeps.take_best() {
+                self.visit(deferred, budget)?;
                 if self.try_moves(budget)? {
                     return Ok(true);
                 }
@@ -303,7 +306,7 @@ impl Search<'_> {
             // A move that leads to a new configuration pushes a frame for it.
             if self.frames.len() > depth {
                 budget.spend(self.copy_steps())?;
-                self.sweeps.add(self.deferred(self.frames[depth].node), 0);
+                self.sweeps.add(self.deferred(self.frames[depth].node));
                 self.close_configuration();
             }
         }
@@ -311,14 +314,9 @@ impl Search<'_> {
         Ok(false)
     }
 
-    /// Restores a deferred configuration as the only frame on the stack, skipping its first `tried`
-    /// moves.
-    fn visit(
-        &mut self,
-        deferred: Deferred,
-        tried: u32,
-        budget: &mut Budget<'_>,
-    ) -> Result<(), Halt> {
+    /// Restores a deferred configuration as the only frame on the stack. A move that was tried
+    /// before is tried again, and ends at once in the memo.
+    fn visit(&mut self, deferred: Deferred, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let node = deferred.node;
         let moment = deferred.moment as usize;
         budget.spend(self.moment.abs_diff(moment) as u64 + self.copy_steps())?;
@@ -337,11 +335,8 @@ impl Search<'_> {
         self.moves.clear();
 
         self.list_moves();
-        budget.spend(self.moves.len() as u64 + self.transitions.take_uncharged_steps())?;
+        budget.spend(self.moves.len() as u64)?;
         self.push_frame(node, 0);
-        if let Some(frame) = self.frames.last_mut() {
-            frame.next = tried as usize;
-        }
         Ok(())
     }
 
@@ -357,7 +352,7 @@ impl Search<'_> {
                 self.state_uses.count(self.row(self.slots.rows[slot]), change, 1);
             }
         }
-        // The counts follow the two bit masks of linearized and absorbable calls.
+        // The counts follow the two bit masks of linearized and marked calls.
         let used_counts = &self.masks[2 * self.slot_words..];
         for (class, places) in self.problem.unknown.iter().enumerate() {
             let used = self.problem.fields[class].get(used_counts);
@@ -414,8 +409,14 @@ impl Search<'_> {
         self.go_to(0);
         self.state = self.problem.initial;
         self.path.clear();
+        // The replay must set every mark that the search set on this path. A call may have changed
+        // a state on another path since then, which would keep it from being tested.
+        self.changes_state.fill(false);
         self.advance(budget)?;
         for next in moves.into_iter().rev() {
+            if !self.problem.shaped {
+                self.mark_satisfied(0);
+            }
             self.apply(next);
             self.advance(budget)?;
         }

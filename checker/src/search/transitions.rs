@@ -1,101 +1,91 @@
 //! Computes the effect of a call on a state. If the spec does not state the effect, the operation
 //! is run.
 
+use crate::Postcondition;
 use crate::hash::{Table, table_bytes};
 use crate::key::{KeyHistory, StateId, StateSpace};
 use crate::problem::{CallRow, Problem};
-use crate::{Postcondition, Precondition};
+use std::ops::Range;
 
-/// Computes successor states. The results of running an operation are cached, because the search
-/// applies the same call to the same state many times.
+/// Computes successor states.
 pub(super) struct Transitions<'a> {
     /// `None` if the problem is [`shaped`](Problem::shaped), so that no operation has to be run.
     states: Option<Box<dyn StateSpace + 'a>>,
-    cache: Table<(StateId, u32), NextStates>,
-    /// The results of operations that lead to more than one state.
-    several: Vec<Vec<StateId>>,
-    /// The steps spent on copying and comparing large states that are not yet charged to the
-    /// budget.
+    /// For a state and a call of unknown outcome, the place of the next states in `outcomes`. Only
+    /// these calls are cached: they stay open to the end, so they meet the same state many times.
+    cache: Table<(StateId, u32), Range<u32>>,
+    outcomes: Vec<StateId>,
+    /// The steps spent on running operations that are not yet charged to the budget.
     uncharged: u64,
 }
 
-/// The states that a call leads to.
-#[derive(Clone, Copy)]
-pub(super) enum NextStates {
-    /// The call is not possible.
-    Nothing,
-    One(StateId),
-    /// The call leads to several states. They are stored at this index of `Transitions::several`.
-    Several(u32),
-}
-
-/// How many bytes of state can be copied, compared and hashed in one step.
+/// How many bytes of state can be copied and hashed in one step.
 const BYTES_A_STEP: u64 = 16;
 
 impl<'a> Transitions<'a> {
     pub(super) fn new(history: &'a KeyHistory<'a>, problem: &Problem) -> Self {
         let calls = &history.calls;
         let states = (!problem.shaped).then(|| calls.state_space(calls.state_count()));
-        Self { states, cache: Table::default(), several: Vec::new(), uncharged: 0 }
+        Self { states, cache: Table::default(), outcomes: Vec::new(), uncharged: 0 }
     }
 
     /// Returns the approximate memory use in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        let entry = size_of::<((StateId, u32), NextStates)>();
-        let several = self.several.capacity() * 2 * size_of::<Vec<StateId>>();
-        self.states.as_ref().map_or(0, |states| states.bytes())
+        let Some(states) = &self.states else { return 0 };
+        let entry = size_of::<((StateId, u32), Range<u32>)>();
+        let outcomes = self.outcomes.capacity() * size_of::<StateId>();
+        states.bytes()
             + table_bytes(self.cache.len(), self.cache.capacity(), entry)
-            + several as u64
+            + outcomes as u64
     }
 
-    /// Returns and resets the steps spent on copying and comparing large states.
+    /// Returns and resets the steps spent on running operations.
     pub(super) fn take_uncharged_steps(&mut self) -> u64 {
         std::mem::take(&mut self.uncharged)
     }
 
-    /// Returns the states that a call may lead to from `state`.
-    pub(super) fn next_states(&mut self, place: u32, row: &CallRow, state: StateId) -> NextStates {
-        let possible = match row.needs {
-            Precondition::Nothing => true,
-            Precondition::Exactly(needed) => needed == state,
-            Precondition::AnythingBut(avoided) => avoided != state,
-            Precondition::Unclear => return self.run_operation(place, row, state),
-        };
-        match row.leaves {
-            _ if !possible => NextStates::Nothing,
-            Postcondition::Unchanged => NextStates::One(state),
-            Postcondition::Always(after) => NextStates::One(after),
-            Postcondition::Unclear => self.run_operation(place, row, state),
-        }
-    }
-
-    /// Returns the state at the index `number` in `after`.
-    pub(super) fn state(&self, after: NextStates, number: usize) -> Option<StateId> {
-        match after {
-            NextStates::One(state) if number == 0 => Some(state),
-            NextStates::Nothing | NextStates::One(_) => None,
-            NextStates::Several(place) => self.several[place as usize].get(number).copied(),
-        }
-    }
-
-    /// Asks the spec for the next states, and caches them. The cost of copying states accumulates
-    /// in `uncharged` until the search charges it to the budget.
-    fn run_operation(&mut self, place: u32, row: &CallRow, state: StateId) -> NextStates {
-        if let Some(known) = self.cache.get(&(state, place)) {
-            return *known;
-        }
-        let states = self.states.as_mut().expect("only problems without shapes run operations");
-        let (after, copied) = states.successors(state, row.call, row.answered);
-        self.uncharged += copied / BYTES_A_STEP;
-        let after = match after[..] {
-            [] => NextStates::Nothing,
-            [state] => NextStates::One(state),
-            _ => {
-                self.several.push(after);
-                NextStates::Several(self.several.len() as u32 - 1)
+    /// Returns the state after an answered call, or `None` if the call is not possible in `state`.
+    pub(super) fn after_answered(&mut self, row: &CallRow, state: StateId) -> Option<StateId> {
+        match (row.is_possible_in(state), row.leaves) {
+            (Some(false), _) => None,
+            (Some(true), Postcondition::Unchanged) => Some(state),
+            (Some(true), Postcondition::Always(after)) => Some(after),
+            (Some(true), Postcondition::Unclear) | (None, _) => {
+                let (after, copied) = self.states().step(state, row.call);
+                self.uncharged += 1 + copied / BYTES_A_STEP;
+                after
             }
+        }
+    }
+
+    /// Returns the states that a call of unknown outcome may lead to from `state`.
+    pub(super) fn after_unknown(&mut self, row: &CallRow, state: StateId) -> &[StateId] {
+        self.uncharged += 1;
+        if row.is_possible_in(state) == Some(false) {
+            return &[];
+        }
+        let range = match self.cache.get(&(state, row.call)) {
+            Some(known) => known.clone(),
+            None => self.run_unknown(row.call, state),
         };
-        self.cache.insert((state, place), after);
-        after
+        &self.outcomes[range.start as usize..range.end as usize]
+    }
+
+    /// Runs a call of unknown outcome, and caches the next states. Returns their place in
+    /// `outcomes`.
+    fn run_unknown(&mut self, call: u32, state: StateId) -> Range<u32> {
+        let use_answer = false;
+        let (after, copied) = self.states().successors(state, call, use_answer);
+        self.uncharged += copied / BYTES_A_STEP;
+
+        let start = self.outcomes.len() as u32;
+        self.outcomes.extend(after);
+        let range = start..self.outcomes.len() as u32;
+        self.cache.insert((state, call), range.clone());
+        range
+    }
+
+    fn states(&mut self) -> &mut dyn StateSpace {
+        self.states.as_deref_mut().expect("only problems without shapes run operations")
     }
 }

@@ -9,6 +9,8 @@
 //!   its counterexamples are illegal.
 //! - `rules`, `laws`: no rule of the search changes a verdict, and what a specification says about
 //!   its operations is true.
+//! - `unshaped`: the search without shapes agrees with the oracle on random automata, and does not
+//!   branch on reads.
 //! - `counterexamples`: sound parts of legal histories are legal. Counterexamples are illegal by
 //!   every order, also those that start later.
 //! - `registers`: each weaker model agrees with an oracle, and simulated stores get their model.
@@ -38,6 +40,7 @@ mod registers;
 mod replay;
 mod rules;
 mod simulate;
+mod unshaped;
 
 use crate::budget::Budget;
 use crate::key::coarse::Span;

@@ -17,6 +17,7 @@ fn settings() -> [(&'static str, Rules); 12] {
         symmetry: false,
         absorb: false,
         no_way_back: false,
+        satisfy: false,
         patience: usize::MAX,
     };
 
