@@ -22,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The step limit of the first attempt at a key. It amounts to about 10 ms.
+/// The step limit of the first full attempt at a key. It amounts to about 10 ms.
 const FIRST_STEPS: u64 = 300_000;
 /// The extra steps per call in the first attempt. They are enough for the fast algorithms, but not
 /// always for a search.
@@ -37,6 +37,8 @@ const MOST_CANDIDATES: usize = 10;
 enum Effort {
     /// Too short for most searches.
     Linear,
+    /// Enough for an easy search, so that an easy violation ends the check within milliseconds.
+    Quick,
     First,
     Second,
     /// Only the limit of the whole check applies.
@@ -49,6 +51,7 @@ impl Effort {
         let first = FIRST_STEPS + linear;
         match self {
             Self::Linear => linear,
+            Self::Quick => FIRST_STEPS / 10 + linear,
             Self::First => first,
             Self::Second => 16 * first,
             Self::Last => u64::MAX,
@@ -110,7 +113,7 @@ pub(crate) fn decide<'k>(mut keys: Vec<Part<Load<'k>>>, options: &Options<'_>) -
     let mut decisions = Decisions { result, pending: keys, ..Decisions::default() };
 
     let has_failed = AtomicBool::new(false);
-    for effort in [Effort::First, Effort::Second, Effort::Last] {
+    for effort in [Effort::Quick, Effort::First, Effort::Second, Effort::Last] {
         // A key delays no other if each has a thread.
         let has_own_thread = decisions.pending.len() <= options.threads.max(1);
         let effort = if has_own_thread { Effort::Last } else { effort };

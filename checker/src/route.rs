@@ -99,7 +99,8 @@ fn try_algorithms(
     // A short search decides most histories. With a coarse clock, it searches the refined calls. A
     // legal order of these is legal for the history. But if there is none, the history may still be
     // legal.
-    let short_limit = short_search_steps(history);
+    let factor = if history.has_unclear_calls() { RUNNING_FACTOR } else { 1 };
+    let short_limit = factor * short_search_steps(history);
     let (found, progress) = search_refined(history, coarse.as_mut(), short_limit, budget)?;
     attempts.progress = progress;
     match found {
@@ -218,6 +219,8 @@ fn run_algorithm(
 const SHORT_SEARCH_STEPS: u64 = 50_000;
 /// The extra steps per call in a short search.
 const SHORT_SEARCH_STEPS_PER_CALL: u64 = 20;
+/// How many times longer the first search may be if it has to run operations, which costs steps.
+const RUNNING_FACTOR: u64 = 4;
 
 /// Returns the step limit of a short search.
 pub(crate) fn short_search_steps(history: &KeyHistory<'_>) -> u64 {

@@ -7,6 +7,7 @@
 use super::calls::DynCalls;
 use super::coarse::{Span, has_touching_calls};
 use super::states::Effect;
+use crate::Precondition;
 use crate::budget::{Budget, Halt};
 use crate::problem::Problem;
 use crate::search::SearchBuffers;
@@ -77,6 +78,11 @@ impl<'a> KeyHistory<'a> {
         }
         self.open_effects = self.calls.intern_effects(false);
         budget.spend(self.calls.len() as u64)
+    }
+
+    /// Returns whether only running some call shows where it is possible.
+    pub(crate) fn has_unclear_calls(&self) -> bool {
+        self.effects.iter().any(|effect| effect.needs() == Precondition::Unclear)
     }
 
     /// Returns the times and the effect of a call in the history cut at `horizon`. A call that was
