@@ -12,14 +12,49 @@ use std::borrow::Cow;
 /// # Errors
 /// [`HistoryError::Event`] at the first malformed character, and for a code block or bare carriage returns.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, HistoryError> {
-    decode_with(bytes, UTF_8)
+    let (encoding, mark_length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
+    let bytes = &bytes[mark_length..];
+    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
+    let text = text.ok_or_else(|| malformed(bytes, encoding))?;
+    match Misfit::find(&text) {
+        Some(Misfit { at, problem, advice }) => {
+            Err(refuse_after(&text[..at], format!("{problem}; {advice}")))
+        }
+        None => Ok(text),
+    }
 }
 
-/// Decodes a table. It is Latin-1 if it has no UTF-8 character beyond ASCII, so a mixture of the two is refused.
-pub(crate) fn decode_table(bytes: &[u8]) -> Result<Cow<'_, str>, HistoryError> {
-    let is_latin1 = bytes.utf8_chunks().all(|chunk| chunk.valid().is_ascii());
-    // Spreadsheets save this superset of Latin-1. Each of its 256 bytes is another character.
-    decode_with(bytes, if is_latin1 { WINDOWS_1252 } else { UTF_8 })
+/// Decodes the blocks of one file. The first block with more than ASCII settles the encoding.
+pub(crate) struct BlockDecoder {
+    is_latin1: Option<bool>,
+}
+
+impl BlockDecoder {
+    pub(crate) fn new(may_be_latin1: bool) -> Self {
+        Self { is_latin1: if may_be_latin1 { None } else { Some(false) } }
+    }
+
+    /// Returns the text of a block. If a character is malformed, returns the text before it, and the problem.
+    pub(crate) fn decode(&mut self, mut bytes: Vec<u8>) -> (String, Option<String>) {
+        if self.is_latin1 != Some(false) && !bytes.is_ascii() {
+            let has_utf8 = bytes.utf8_chunks().any(|chunk| !chunk.valid().is_ascii());
+            if *self.is_latin1.get_or_insert(!has_utf8) {
+                if has_utf8 {
+                    bytes.truncate(Encoding::ascii_valid_up_to(&bytes));
+                }
+                // Spreadsheets save this superset of Latin-1. Each of its 256 bytes is another character.
+                let text = WINDOWS_1252.decode_without_bom_handling(&bytes).0.into_owned();
+                return (text, has_utf8.then(|| malformed_problem("Latin-1")));
+            }
+        }
+        match String::from_utf8(bytes) {
+            Ok(text) => (text, None),
+            Err(error) => {
+                let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+                (String::from_utf8_lossy(valid).into_owned(), Some(malformed_problem("UTF-8")))
+            }
+        }
+    }
 }
 
 /// Decodes a file or its beginning, and replaces malformed characters. No value may be taken from the result.
@@ -32,23 +67,6 @@ pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
 #[must_use]
 pub fn is_utf16(start: &[u8]) -> bool {
     Encoding::for_bom(start).is_some_and(|(encoding, _)| encoding != UTF_8)
-}
-
-/// Decodes a file. `unmarked` is its encoding if it has no byte order mark.
-fn decode_with<'a>(
-    bytes: &'a [u8],
-    unmarked: &'static Encoding,
-) -> Result<Cow<'a, str>, HistoryError> {
-    let (encoding, mark_length) = Encoding::for_bom(bytes).unwrap_or((unmarked, 0));
-    let bytes = &bytes[mark_length..];
-    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
-    let text = text.ok_or_else(|| malformed(bytes, encoding))?;
-    match Misfit::find(&text) {
-        Some(Misfit { at, problem, advice }) => {
-            Err(refuse_after(&text[..at], format!("{problem}; {advice}")))
-        }
-        None => Ok(text),
-    }
 }
 
 /// A form of text that is refused, because a reader could take a fence for data, or all lines for one.

@@ -51,6 +51,16 @@ pub enum HistoryError {
         /// Why the workload cannot be determined.
         problem: String,
     },
+    /// No workload has a function that the history invokes.
+    #[error(
+        "line {line}: no workload has the function `{function}`; rename it, or check by your own model with --model"
+    )]
+    Function {
+        /// The line of the first operation with this function.
+        line: u64,
+        /// The function.
+        function: String,
+    },
     /// Each event is valid, but this event cannot follow the events before it.
     #[error("{}{problem}", place(*line, *position))]
     Contradiction {
@@ -61,6 +71,20 @@ pub enum HistoryError {
         /// Why the event cannot follow the others.
         problem: String,
     },
+}
+
+impl HistoryError {
+    /// Returns the line that the error names, so that the caller can count it from another start.
+    pub fn line_mut(&mut self) -> Option<&mut u64> {
+        match self {
+            Self::Read { line, .. }
+            | Self::Event { line, .. }
+            | Self::Workload { line, .. }
+            | Self::Function { line, .. } => Some(line),
+            Self::Contradiction { line, .. } => line.as_mut(),
+            Self::Empty | Self::Header { .. } | Self::Version { .. } => None,
+        }
+    }
 }
 
 fn place(line: Option<u64>, position: u64) -> String {

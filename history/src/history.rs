@@ -31,6 +31,9 @@ pub struct History {
     /// Whether the initial value defaulted to null, because neither the file nor the caller stated
     /// one.
     pub initial_assumed: bool,
+    /// Whether the recorder may have written a value of its own, such as 0, for an absent value. Set for files with one
+    /// record for each operation, unless the caller has named that value.
+    pub absent_assumed: bool,
     /// Whether the last line was dropped as possibly truncated. That line was not checked, so the
     /// history must not be reported as valid.
     pub left_out: bool,
@@ -70,6 +73,7 @@ impl History {
             warnings: Vec::new(),
             workload_assumed: false,
             initial_assumed: false,
+            absent_assumed: false,
             left_out: false,
             has_equal_times,
         }

@@ -83,7 +83,8 @@ pub use event::{Event, Kind, Nanos, NodeId, Process};
 pub use exact::normalize_numbers;
 pub use exact::{parse_value, value_text};
 pub use foreign::{
-    ForeignOptions, Format, ParseFormatError, Unrecognised, line_of_event, read_foreign,
+    FieldName, ForeignOptions, ForeignReader, Format, ParseFormatError, Unrecognised,
+    line_of_operation, read_foreign,
 };
 pub use header::{CONSISTENCY_MODELS, Header, VERSION};
 pub use history::History;

@@ -63,6 +63,7 @@ fn last_bytes(text: &[u8]) -> u64 {
 pub fn key_text(value: &Value) -> String {
     match value {
         Value::String(text) if !is_text_of_another(text) => text.clone(),
+        Value::Number(number) => number.to_string(),
         other => value_text(other),
     }
 }

@@ -88,6 +88,14 @@ pub enum Outcome {
 }
 
 impl Operation {
+    /// Returns the answer, if the operation happened.
+    pub(crate) fn answer_mut(&mut self) -> Option<&mut Value> {
+        match &mut self.outcome {
+            Outcome::Ok { value, .. } => Some(value),
+            Outcome::Fail { .. } | Outcome::Info { .. } => None,
+        }
+    }
+
     /// Returns the invocation as it was recorded.
     pub(crate) fn invocation(&self) -> Event {
         let unusual = self.unusual.as_deref();

@@ -143,6 +143,33 @@ impl Pairing {
         self.has_equal_times
     }
 
+    pub(crate) fn order(&self) -> Order {
+        self.order
+    }
+
+    pub(crate) fn operations(&self) -> &[Operation] {
+        &self.operations
+    }
+
+    /// Returns the operation that a process has invoked and not completed.
+    pub(crate) fn open_operation(&mut self, process: Process) -> Option<&Operation> {
+        let Process::Client(process) = process else { return None };
+        match *self.clients.get(process) {
+            ClientState::Open(place) => Some(&self.operations[place]),
+            ClientState::Idle(_) | ClientState::Retired(_) => None,
+        }
+    }
+
+    /// Lets a process invoke again after an info. If this returns true, the caller must renumber the process later.
+    pub(crate) fn revive(&mut self, process: u64) -> bool {
+        let client = self.clients.get(process);
+        let is_retired = matches!(client, ClientState::Retired(_));
+        if is_retired {
+            *client = NEW_CLIENT;
+        }
+        is_retired
+    }
+
     /// Returns the operations, and the events of the nemesis.
     pub(crate) fn finish(self) -> (Vec<Operation>, Vec<Event>) {
         (self.operations, self.nemesis)

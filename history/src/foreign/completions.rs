@@ -5,7 +5,7 @@
 //! counts. A workload whose promise is about real time cannot be judged from it.
 
 use super::raw::{self, RawEvent, RecordedProcess};
-use crate::{History, Kind, Nanos};
+use crate::{History, HistoryError, Kind, Nanos, sets};
 use serde_json::Value;
 
 /// The warning for a history that lists only completions.
@@ -20,14 +20,8 @@ impl History {
     }
 }
 
-/// Returns whether the history has operations, and the invocation of each is missing.
-pub(super) fn lacks_invocations(events: &[RawEvent]) -> bool {
-    let clients = || events.iter().filter(|event| event.process != RecordedProcess::Nemesis);
-    clients().all(|event| event.kind != Kind::Invoke) && clients().next().is_some()
-}
-
 /// Returns whether the operations of a history mean anything without real time: transactions, transfers and ids.
-pub(super) fn can_be_judged(events: &[RawEvent]) -> bool {
+fn can_be_judged(events: &[RawEvent]) -> bool {
     events.iter().any(|event| {
         let is_transaction = raw::has_micro_operations(&event.value);
         is_transaction || matches!(event.f.as_deref(), Some("txn" | "transfer" | "generate"))
@@ -35,7 +29,17 @@ pub(super) fn can_be_judged(events: &[RawEvent]) -> bool {
 }
 
 /// Puts an invocation before each completion.
-pub(super) fn add_invocations(events: &mut Vec<RawEvent>) {
+pub(super) fn add_invocations(events: &mut Vec<RawEvent>) -> Result<(), HistoryError> {
+    if !can_be_judged(events) {
+        let problem = "the file lists only completions; without the invocations, it does not say \
+                       which operations were concurrent, and only transactions, transfers and ids can be judged";
+        return Err(HistoryError::Event {
+            line: events[0].line,
+            column: 1,
+            problem: problem.into(),
+        });
+    }
+
     // Restore the recorded order: an excerpt may follow a dependency cycle instead.
     if events.iter().all(|event| event.index.is_some()) {
         events.sort_by_key(|event| event.index);
@@ -51,21 +55,18 @@ pub(super) fn add_invocations(events: &mut Vec<RawEvent>) {
         }
         events.push(event);
     }
+    Ok(())
 }
 
 /// Returns the argument that a completion implies.
 fn argument(completion: &RawEvent) -> Value {
     let mut value = completion.value.clone();
-    match (completion.f.as_deref(), value.as_array_mut()) {
-        (_, Some(steps)) if raw::has_micro_operations(&completion.value) => {
-            // A step is `[function key value]`. In an invocation, a read has no value yet.
-            let reads = steps.iter_mut().filter(|step| step[0] == "r" || step[0] == "read");
-            reads.filter_map(|read| read.get_mut(2)).for_each(|result| *result = Value::Null);
-            value
-        }
+    sets::to_lists(&mut value);
+    match completion.f.as_deref() {
+        _ if raw::has_micro_operations(&value) => raw::without_answers(value),
         // A fail or info may hold an error instead of the transaction.
-        (None | Some("txn"), None) => Value::Array(Vec::new()),
-        (Some("read" | "generate"), _) => Value::Null,
+        None | Some("txn") if !value.is_array() => Value::Array(Vec::new()),
+        Some("read" | "generate") => Value::Null,
         _ => value,
     }
 }

@@ -19,10 +19,11 @@
 //! a malicious file cannot exhaust the stack. A map with duplicate keys is refused, because JSON
 //! would keep only one of them.
 
+use super::raw::Cell;
 use super::scalar;
 use super::text::SyntaxError;
 use crate::exact::{exact_number, is_exact_number, normalize_numbers, value_text};
-use crate::{LONGEST_LINE_BYTES, sets};
+use crate::sets;
 use serde_json::{Map, Value};
 
 /// The maximum nesting depth. JSON readers usually have the same limit.
@@ -35,8 +36,6 @@ pub(super) struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
-    /// The offset of the outermost value that is being read.
-    start: usize,
     /// How many map keys so far were collections.
     collections_as_keys: usize,
     /// Whether sets stay distinct from lists.
@@ -46,7 +45,7 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Creates a reader that starts at the offset `at`, which must be a character boundary.
     pub(super) fn new(text: &'a str, at: usize) -> Self {
-        Self { text, at, depth: 0, start: at, collections_as_keys: 0, marks_sets: false }
+        Self { text, at, depth: 0, collections_as_keys: 0, marks_sets: false }
     }
 
     /// Returns the current offset.
@@ -88,17 +87,9 @@ impl<'a> Reader<'a> {
             ));
         }
 
-        // The length limit applies to the outermost value, which begins at `self.start`.
-        if self.depth == 0 {
-            self.start = self.at;
-        } else if (self.at - self.start) as u64 > LONGEST_LINE_BYTES {
-            let problem = format!("the operation is longer than {} MiB", LONGEST_LINE_BYTES >> 20);
-            return Err(SyntaxError::new(self.start, problem));
-        }
-
         self.depth += 1;
         let value = match self.skip_to_next()? {
-            None => Err(SyntaxError::new(self.at, "the input ends where a value was expected")),
+            None => Err(SyntaxError::cut(self.at, "the input ends where a value was expected")),
             Some(b'"') => self.string().map(Value::String),
             Some(b'\\') => self.character(),
             Some(b'[') => self.sequence(b']').map(Value::Array),
@@ -117,6 +108,54 @@ impl<'a> Reader<'a> {
         };
         self.depth -= 1;
         value
+    }
+
+    /// Reads the map of an operation, and passes each field to `set` without building the map.
+    pub(super) fn operation(
+        &mut self,
+        mut set: impl FnMut(&str, Cell<'a>) -> Result<(), String>,
+    ) -> Read<()> {
+        let start = self.at;
+        if matches!(self.text.as_bytes()[start..], [b'#', letter, ..] if letter.is_ascii_alphabetic())
+        {
+            self.token();
+        }
+        if self.skip_to_next()? != Some(b'{') {
+            self.value()?;
+            let problem = "expected an operation, a map such as {:process 0, :type :invoke, …}";
+            return Err(SyntaxError::new(start, problem));
+        }
+
+        let open = self.at;
+        self.advance();
+        self.depth = 1;
+        loop {
+            match self.skip_to_next()? {
+                Some(b'}') => break,
+                None => return Err(self.unclosed(open, b'}')),
+                Some(_) => {}
+            }
+            let at = self.at;
+            let name = self.cell()?;
+            self.skip_to_next()?;
+            let value = self.cell()?;
+            let name = name.as_str().unwrap_or_default();
+            set(name, value).map_err(|problem| SyntaxError::new(at, problem))?;
+        }
+        self.advance();
+        self.depth = 0;
+        Ok(())
+    }
+
+    /// Reads the value at the current offset. A keyword is not copied.
+    #[inline]
+    fn cell(&mut self) -> Read<Cell<'a>> {
+        match self.text.as_bytes()[self.at..] {
+            [b':', letter, ..] if letter.is_ascii_alphabetic() => {
+                Ok(Cell::Word(&self.token()[1..]))
+            }
+            _ => self.value().map(Cell::Value),
+        }
     }
 
     fn peek(&self) -> Option<u8> {
@@ -207,7 +246,7 @@ impl<'a> Reader<'a> {
     fn unclosed(&self, open: usize, close: u8) -> SyntaxError {
         let opened = self.text.as_bytes()[open] as char;
         let close = close as char;
-        SyntaxError::new(open, format!("this `{opened}` is never closed: expected `{close}`"))
+        SyntaxError::cut(open, format!("this `{opened}` is never closed: expected `{close}`"))
     }
 
     /// Reads a value that starts with `#`: a set, a regular expression, a map with a namespace, a tagged value, or a
@@ -256,7 +295,7 @@ impl<'a> Reader<'a> {
     /// Reads a namespaced map, `#:name{:a 1}`, in which all keys share a namespace.
     fn qualified(&mut self, start: usize, namespace: &str) -> Read<Value> {
         if self.skip_to_next()? != Some(b'{') {
-            return Err(SyntaxError::new(start, "expected a map after `#:` and a namespace"));
+            return Err(SyntaxError::cut(start, "expected a map after `#:` and a namespace"));
         }
         let map = self.map()?.into_iter().map(|(key, value)| (format!("{namespace}/{key}"), value));
         Ok(Value::Object(map.collect()))
@@ -287,7 +326,7 @@ impl<'a> Reader<'a> {
         loop {
             let rest = &self.text[self.at..];
             let Some(plain_length) = rest.find(['"', '\\']) else {
-                return Err(SyntaxError::new(open, "this string is never closed: expected `\"`"));
+                return Err(SyntaxError::cut(open, "this string is never closed: expected `\"`"));
             };
             found.push_str(&rest[..plain_length]);
             self.at += plain_length;

@@ -18,15 +18,21 @@
 
 use super::assemble::FINAL;
 use super::edn::Reader;
-use super::raw::{RawEvent, RecordedProcess};
-use super::text::Text;
-use super::{ForeignOptions, jepsen};
+use super::raw::{EventFields, RawEvent, RecordedProcess};
+use super::source::Source;
+use super::text::Place;
+use super::{ForeignOptions, Format, jepsen};
+use crate::name::NameInterner;
+use crate::pairing::{BorrowedEvent, Pairing};
 use crate::{Event, Header, History, HistoryError, Kind, Order, Process};
 use serde_json::{Map, Value};
 
 /// Returns the field `:harness` of the first operation, or `None` if the text is not an export.
-pub(super) fn settings(text: &Text<'_>) -> Option<Map<String, Value>> {
-    let mut reader = Reader::new(text.as_str(), 0);
+pub(super) fn settings(text: &str, format: Format) -> Option<Map<String, Value>> {
+    if !matches!(format, Format::Edn | Format::Porcupine) {
+        return None;
+    }
+    let mut reader = Reader::new(text, 0);
     // A vector may hold the whole history, and must not be parsed twice.
     reader.skip_to_next().ok()?.filter(|byte| *byte == b'{')?;
     match reader.value().ok()?.get_mut("harness")?.take() {
@@ -35,12 +41,12 @@ pub(super) fn settings(text: &Text<'_>) -> Option<Map<String, Value>> {
     }
 }
 
-/// Reads an export. A workload or initial value in the options overrides the settings.
+/// Reads an export, and returns it with the line of each operation. A workload or initial value in the options overrides the settings.
 pub(super) fn read(
-    text: &Text<'_>,
+    source: &mut Source<'_>,
     mut settings: Map<String, Value>,
     options: &ForeignOptions,
-) -> Result<History, HistoryError> {
+) -> Result<(History, Vec<u64>), HistoryError> {
     let mut is_set = |name: &str| settings.remove(name) == Some(Value::Bool(true));
     let order = if is_set("by-time") { Order::Time } else { Order::Position };
     let has_pairs = is_set("independent");
@@ -51,22 +57,32 @@ pub(super) fn read(
     let has_only_completions = is_set("completions-only");
 
     // With the flags removed, the remaining settings are the header.
-    let header: Header = serde_json::from_value(settings.into()).map_err(|error| {
-        HistoryError::Event { line: 1, column: 1, problem: format!("in :harness, {error}") }
-    })?;
+    let header: Header = serde_json::from_value(settings.into())
+        .map_err(|error| Place::START.refuse(format!("in :harness, {error}")))?;
 
-    let mut events = Vec::new();
+    let parse = |block: &_, progress: &mut _| {
+        let names = &mut NameInterner::new();
+        jepsen::parse(block, progress, &[], false, |fields| match fields.take_rare("initial?") {
+            Some(_) => Ok(None),
+            None => event(fields, names, has_pairs).map(Some),
+        })
+    };
+    let mut pairing = Pairing::new(order);
+    let mut position = 0;
     let mut lines = Vec::new();
-    jepsen::for_each_map(text, |map, line| {
-        // Skip the writes of initial values that the export added for other checkers.
-        if !map.contains_key("initial?") {
-            events.push(event(map, line, has_pairs)?);
-            lines.push(line);
-        }
-        Ok(())
+    source.parse(&parse, |Place { line, .. }, event| {
+        let Some(mut event) = event else { return Ok(()) };
+        lines.extend((event.kind == Kind::Invoke).then_some(line));
+        let paired = pairing.push(position, BorrowedEvent::of(&mut event));
+        position += 1;
+        paired.map_err(|problem| HistoryError::Contradiction {
+            line: Some(line),
+            position,
+            problem,
+        })
     })?;
 
-    let mut history = super::pair(header, events, order, &lines)?;
+    let mut history = History::paired(header, order, pairing);
     history.workload_assumed = workload_assumed;
     history.initial_assumed = initial_assumed;
     history.null_reads_are_unknown = nil_reads_unknown;
@@ -74,8 +90,8 @@ pub(super) fn read(
     if has_only_completions {
         history.warnings.push(super::completions::WARNING.to_owned());
     }
-    super::override_header(&mut history, options);
-    Ok(history)
+    options.override_header(&mut history);
+    Ok((history, lines))
 }
 
 /// Puts each mark back as the third item of its step, `[f key mark]`. `marks` has an item for each step of the
@@ -93,11 +109,16 @@ fn restore_marks(transaction: &mut Value, marks: &Value) {
 
 /// Converts an exported map back into its event, and restores its key and the marks of its reads. With `has_pairs`, the
 /// value of a client's event is `[key value]`.
-fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, String> {
-    let node = map.get("node").and_then(Value::as_str).and_then(|name| name.parse().ok());
-    let marks = map.remove("marks").unwrap_or_default();
-    let RawEvent { index, time, process, kind, f, mut key, mut value, error, is_final, .. } =
-        RawEvent::from_map(map, line)?;
+fn event(
+    fields: &mut EventFields<'_>,
+    names: &mut NameInterner,
+    has_pairs: bool,
+) -> Result<Event, String> {
+    let node = fields.take_rare("node").and_then(|name| name.as_str()?.parse().ok());
+    let marks = fields.take_rare("marks").unwrap_or_default();
+    let RawEvent { index, time, process, kind, f, key, mut value, error, is_final, .. } =
+        fields.event(names)?;
+    let [f, mut key, error] = [f, key, error].map(|name| name.as_deref().map(str::to_owned));
     crate::normalize_numbers(&mut value);
 
     let missing = || "an exported operation needs :index, :time, :process and :f".to_owned();

@@ -4,9 +4,11 @@
 //! does not guess: it fails if the first operation is incomplete or fits several formats.
 
 use super::edn::Reader;
+use super::fields::{FieldName, event_name};
+use super::json::{self, Object};
 use super::{intervals, log, raw, sessions, txt};
 use crate::encoding::{Misfit, decode_lossy};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::fmt;
 use std::str::FromStr;
 
@@ -72,6 +74,12 @@ impl Format {
     /// inconclusive.
     #[must_use]
     pub fn detect(start: &[u8]) -> Option<Self> {
+        Self::detect_with(start, &[])
+    }
+
+    /// Like [`Self::detect`], for a file in which some fields do not have their usual names.
+    #[must_use]
+    pub fn detect_with(start: &[u8], fields: &[FieldName]) -> Option<Self> {
         let text = decode_lossy(start);
         if Misfit::find(&text).is_some() {
             return None;
@@ -81,15 +89,18 @@ impl Format {
         if begins_with_header(&text) {
             return Some(Self::Jsonl);
         }
-        let table = || intervals::is_table(&text).then_some(Self::Csv);
-        json(&text).or_else(|| edn(&text)).or_else(|| lines(&text)).or_else(table)
+        let table = || intervals::is_table(&text, fields).then_some(Self::Csv);
+        of_json(&text, fields)
+            .or_else(|| edn(&text, fields))
+            .or_else(|| lines(&text))
+            .or_else(table)
     }
 
     /// Returns the format of a file that was given under this name: `txt` also names a table, and `elle` records.
-    pub(super) fn refined(self, bytes: &[u8]) -> Self {
+    pub(super) fn refined(self, text: &str, fields: &[FieldName]) -> Self {
         match self {
-            Self::Txt if intervals::is_table(&decode_lossy(bytes)) => Self::Csv,
-            Self::Elle if json(&decode_lossy(bytes)) == Some(Self::Records) => Self::Records,
+            Self::Txt if intervals::is_table(text, fields) => Self::Csv,
+            Self::Elle if of_json(text, fields) == Some(Self::Records) => Self::Records,
             _ => self,
         }
     }
@@ -98,44 +109,49 @@ impl Format {
 /// Returns whether the first line is a header of this project's format.
 fn begins_with_header(text: &str) -> bool {
     let line = text.trim_start().lines().next().unwrap_or_default();
-    first_object(line).is_some_and(|first| first.contains_key("history"))
+    json::next_value(line, 0).is_ok_and(|(first, _)| is_header(&first))
 }
 
-/// Distinguishes records from the events of elle-cli by the first object, which may be within an array.
-fn json(text: &str) -> Option<Format> {
-    let text = text.trim_start();
-    let first = first_object(text.strip_prefix('[').unwrap_or(text))?;
-    if intervals::is_record(&first) {
-        return Some(Format::Records);
+pub(super) fn is_header(object: &Object<'_>) -> bool {
+    object.0.iter().any(|(name, value)| name == "history" && !value.starts_with('['))
+}
+
+fn of_json(text: &str, fields: &[FieldName]) -> Option<Format> {
+    of_object(&json::first_object(text, fields)?, fields)
+}
+
+/// Tells whether a JSON object is a record, an event of elle-cli, or neither.
+pub(super) fn of_object(object: &Object<'_>, fields: &[FieldName]) -> Option<Format> {
+    let get = |wanted: &str| object.0.iter().find(|(name, _)| event_name(fields, name) == wanted);
+    let kind = get("type").and_then(|(_, value)| raw::kind(json::plain_string(value)?).ok());
+    let is_event = kind == Some(crate::Kind::Invoke)
+        || ["type", "process", "time"].into_iter().all(|name| get(name).is_some());
+
+    let names = object.0.iter().map(|(name, _)| &**name);
+    if is_header(object) {
+        None
+    } else if !is_event && intervals::are_of_record(names, fields) {
+        Some(Format::Records)
+    } else {
+        kind.map(|_| Format::Elle)
     }
-    (!first.contains_key("history") && is_operation(&first)).then_some(Format::Elle)
-}
-
-fn first_object(text: &str) -> Option<Map<String, Value>> {
-    serde_json::Deserializer::from_str(text).into_iter().next()?.ok()
 }
 
 /// Distinguishes Jepsen's and Porcupine's format by the keys of the first map.
-fn edn(text: &str) -> Option<Format> {
+fn edn(text: &str, fields: &[FieldName]) -> Option<Format> {
     let mut reader = Reader::new(text, 0);
     if matches!(reader.skip_to_next().ok()??, b'[' | b'(') {
         reader.advance();
         reader.skip_to_next().ok()?;
     }
-    match reader.value().ok()? {
-        Value::Object(first) if is_operation(&first) => match is_porcupine(&first) {
-            true => Some(Format::Porcupine),
-            false => Some(Format::Edn),
-        },
-        _ => None,
-    }
-}
+    let Value::Object(first) = reader.value().ok()? else { return None };
+    let (_, kind) = first.iter().find(|(name, _)| event_name(fields, name) == "type")?;
+    raw::kind(kind.as_str()?).ok()?;
 
-/// Returns whether a map has a `:key` and a function that only Porcupine's logs use. A `:key` alone
-/// is not enough: other formats may have one too, and their keys do not start as the empty string.
-fn is_porcupine(map: &Map<String, Value>) -> bool {
-    let f = map.get("f").and_then(Value::as_str);
-    map.contains_key("key") && matches!(f, Some("get" | "put" | "append"))
+    // A `:key` alone is not enough: other formats may have one too, and their keys do not start as the empty string.
+    let f = first.get("f").and_then(Value::as_str);
+    let is_porcupine = first.contains_key("key") && matches!(f, Some("get" | "put" | "append"));
+    Some(if is_porcupine { Format::Porcupine } else { Format::Edn })
 }
 
 /// Detects the line-oriented formats.
@@ -159,10 +175,6 @@ fn lines(text: &str) -> Option<Format> {
         return Some(Format::IsoVista);
     }
     (log::looks_like(first) || lines.any(log::looks_like)).then_some(Format::Log)
-}
-
-fn is_operation(map: &Map<String, Value>) -> bool {
-    map.get("type").and_then(Value::as_str).is_some_and(|name| raw::kind(name).is_ok())
 }
 
 impl fmt::Display for Format {

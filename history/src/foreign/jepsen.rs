@@ -1,85 +1,77 @@
 //! Reads Jepsen's `history.edn`: operations as EDN maps, one per line, or all within a single
-//! vector or list, as Knossos stores them.
+//! vector or list, as Knossos stores them. Porcupine's key-value logs have the same form.
 //!
 //! A tag such as `#jepsen.history.Op` before a map is ignored.
 
 use super::edn::Reader;
-use super::raw::{RawEvent, RecordedEvents};
-use super::text::{SyntaxError, Text};
-use crate::HistoryError;
-use serde_json::{Map, Value};
+use super::fields::FieldName;
+use super::raw::EventFields;
+use super::source::{Block, Progress};
+use super::text::SyntaxError;
 
-/// Returns all operations in the order in which they were written.
-pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let mut events = Vec::new();
-    for_each_map(text, |map, line| RawEvent::from_map(map, line).map(|event| events.push(event)))?;
-    Ok(RecordedEvents { events, left_out: false })
+/// Where the parser is in a file.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Position {
+    #[default]
+    Start,
+    /// Between operations that no list encloses.
+    Bare,
+    /// Within the list that this bracket closes.
+    InList(u8),
+    AfterList,
 }
 
-/// Calls `handle` with the map and the line of each operation. An error of `handle` refuses that line.
-pub(super) fn for_each_map(
-    text: &Text<'_>,
-    mut handle: impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
-) -> Result<(), HistoryError> {
-    let mut reader = Reader::new(text.as_str(), 0);
-    reader.marks_sets = text.marks_sets;
-    let refuse = |syntax_error| text.refuse(syntax_error);
+/// Parses the operations of a block. An error of `convert` refuses the operation.
+pub(super) fn parse<'a, T>(
+    block: &'a Block,
+    progress: &mut Progress<Position, T>,
+    fields: &[FieldName],
+    marks_sets: bool,
+    mut convert: impl FnMut(&mut EventFields<'a>) -> Result<T, String>,
+) -> Result<(), SyntaxError> {
+    let mut reader = Reader::new(&block.text, 0);
+    reader.marks_sets = marks_sets;
 
-    let first = reader.skip_to_next().map_err(refuse)?;
-    let closing_bracket = match first {
-        Some(b'[') => Some(b']'),
-        Some(b'(') => Some(b')'),
-        _ => None,
-    };
-    if let Some(close) = closing_bracket {
-        list(&mut reader, close, text, &mut handle)?;
+    while let Some(byte) = reader.skip_to_next()? {
+        let at = reader.at();
+        progress.state = match (progress.state, byte) {
+            (Position::Start, b'[' | b'(') => {
+                reader.advance();
+                Position::InList(if byte == b'[' { b']' } else { b')' })
+            }
+            (Position::InList(close), _) if byte == close => {
+                reader.advance();
+                Position::AfterList
+            }
+            (Position::Bare | Position::AfterList, b'[' | b'(') => {
+                let problem = "expected one operation after another, or one vector or list of them";
+                return Err(SyntaxError::new(at, problem));
+            }
+            (Position::AfterList, _) => {
+                let problem = "unexpected text after the vector or list of operations";
+                return Err(SyntaxError::new(at, problem));
+            }
+            (position, _) => {
+                let mut event = EventFields::default();
+                reader.operation(|name, cell| event.set(fields, name, cell))?;
+                let item = convert(&mut event).map_err(|problem| SyntaxError::new(at, problem))?;
+                progress.items.push((at, item));
+                if position == Position::Start { Position::Bare } else { position }
+            }
+        };
+        progress.at = reader.at();
     }
 
-    while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
-        if matches!(byte, b'[' | b'(') {
-            let problem = "expected one operation after another, or one vector or list of them";
-            return Err(refuse(SyntaxError::new(reader.at(), problem)));
-        }
-        if closing_bracket.is_some() {
-            let problem = "unexpected text after the vector or list of operations";
-            return Err(refuse(SyntaxError::new(reader.at(), problem)));
-        }
-        operation(&mut reader, text, &mut handle)?;
+    // Without a newline, the next block may continue a comment.
+    if block.is_last || block.text.ends_with('\n') {
+        progress.at = block.text.len();
     }
-    Ok(())
-}
-
-/// Reads a vector or list from its opening bracket through `close`, and passes each operation to `handle`.
-fn list(
-    reader: &mut Reader<'_>,
-    close: u8,
-    text: &Text<'_>,
-    handle: &mut dyn FnMut(Map<String, Value>, u64) -> Result<(), String>,
-) -> Result<(), HistoryError> {
-    let open = reader.at();
-    reader.advance();
-    while let Some(byte) = reader.skip_to_next().map_err(|error| text.refuse(error))? {
-        if byte == close {
-            reader.advance();
-            return Ok(());
+    match progress.state {
+        Position::InList(close) => {
+            let close = close as char;
+            let problem = format!("the list of operations is never closed: expected `{close}`");
+            Err(SyntaxError::cut(block.text.len(), problem))
         }
-        operation(reader, text, handle)?;
+        _ => Ok(()),
     }
-    let problem = format!("this is never closed: expected `{}`", close as char);
-    Err(text.refuse(SyntaxError::new(open, problem)))
-}
-
-/// Reads the next operation, and passes it to `handle`.
-fn operation(
-    reader: &mut Reader<'_>,
-    text: &Text<'_>,
-    handle: &mut dyn FnMut(Map<String, Value>, u64) -> Result<(), String>,
-) -> Result<(), HistoryError> {
-    let at = reader.at();
-    text.proceed(at)?;
-    let handled = match reader.value().map_err(|syntax_error| text.refuse(syntax_error))? {
-        Value::Object(map) => handle(map, text.line(at)),
-        _ => Err("expected an operation, a map such as {:process 0, :type :invoke, …}".to_owned()),
-    };
-    handled.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))
 }

@@ -14,11 +14,12 @@
 //! These logs also record a timed-out read as `:fail`. It stays a `:fail`, because failed and
 //! unanswered reads are equally uninformative.
 
-use super::MISMATCH;
-use super::raw::{RawEvent, RecordedEvents, RecordedProcess, kind};
-use super::text::{Line, SyntaxError, Text};
-use super::txt;
-use crate::{HistoryError, Kind};
+use super::raw::{RawEvent, RecordedProcess, kind};
+use super::source::{Block, Progress};
+use super::text::{SyntaxError, lines};
+use super::{ForeignOptions, Format, MISMATCH, txt};
+use crate::Kind;
+use crate::name::NameInterner;
 use serde_json::Value;
 
 /// The prefix of each operation in logs of early Jepsen versions.
@@ -28,27 +29,28 @@ const FIRST_LOGGER: &str = "jepsen.util - ";
 /// not necessarily a mismatch.
 const LOGGERS: [&str; 4] = ["- jepsen.util ", "jepsen.util: ", "- jepsen.print ", "jepsen.print: "];
 
-/// Returns all operations in the order in which they were written.
-pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let mut events = Vec::new();
-    for line in text.lines() {
-        let Some(operation_text) = operation(line.text) else {
-            continue;
+/// Parses the operations of a block.
+pub(super) fn parse(
+    block: &Block,
+    progress: &mut Progress<bool, RawEvent>,
+    options: &ForeignOptions,
+) -> Result<(), SyntaxError> {
+    let names = &mut NameInterner::new();
+    let text = block.whole_lines();
+    for line in lines(text) {
+        let Some(operation_text) = operation(line.text) else { continue };
+        progress.at = line.at;
+        let event = txt::operation(&line, operation_text, options.has_model(), names);
+        let event = match (line.text.contains(FIRST_LOGGER), line.terminated) {
+            (false, _) => event,
+            (true, true) => event.map(with_derived_error),
+            // A failed compare-and-set that has lost its error would look like a mismatch.
+            (true, false) => Err(SyntaxError::cut(line.at, "the line may be cut")),
         };
-        let event = event(&line, operation_text);
-        // A last line without a newline is kept only if nothing can be missing from it. That is never certain in logs of
-        // early versions, where a failed compare-and-set without its error would look like a mismatch.
-        let is_whole = || {
-            let is_early_version = line.text.contains(FIRST_LOGGER);
-            !is_early_version
-                && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text, &events))
-        };
-        if !line.terminated && !is_whole() {
-            return Ok(RecordedEvents { events, left_out: true });
-        }
-        events.push(event.map_err(|syntax_error| text.refuse(syntax_error))?);
+        progress.items.push((line.at, txt::finish(event, &line, Format::Log, options, names)?));
     }
-    Ok(RecordedEvents { events, left_out: false })
+    progress.at = text.len();
+    Ok(())
 }
 
 /// Returns whether the first words of this line look like an operation.
@@ -73,23 +75,20 @@ fn operation(line: &str) -> Option<&str> {
     is_operation.then_some(operation_text)
 }
 
-/// Parses an operation. Early versions of Jepsen logged no error, so it is derived from the value.
-fn event(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError> {
-    let mut event = txt::operation(line, operation_text)?;
-    let is_early_version = line.text.contains(FIRST_LOGGER);
-    let lacks_error = event.error.is_none() && matches!(event.kind, Kind::Fail | Kind::Info);
-    if !is_early_version || !lacks_error {
-        return Ok(event);
+/// Early versions of Jepsen logged no error, so it is derived from the value.
+fn with_derived_error(mut event: RawEvent) -> RawEvent {
+    if event.error.is_some() || !matches!(event.kind, Kind::Fail | Kind::Info) {
+        return event;
     }
     match &event.value {
         Value::String(reason) if event.process != RecordedProcess::Nemesis => {
-            event.error = Some(reason.clone())
+            event.error = Some(reason.as_str().into())
         }
         // A failed cas that still shows its pair, and no reason, has found another value.
         Value::Array(_) if event.kind == Kind::Fail && event.f.as_deref() == Some("cas") => {
-            event.error = Some(MISMATCH.to_owned());
+            event.error = Some(MISMATCH.into());
         }
         _ => {}
     }
-    Ok(event)
+    event
 }

@@ -1,41 +1,42 @@
 //! Reads histories that other tools recorded.
 //!
-//! Jepsen, Knossos, elle-cli, Porcupine and others record the same data in different formats. Each
-//! format has a reader (`jepsen`, `txt`, `log`, `porcupine`, `elle`, `sessions`) that turns bytes
-//! into recorded events. `assemble` turns these events into a history, with the same rules for all formats. `edn`
-//! and `scalar` read the notation that most formats share. `format` recognises a format, and
-//! `unrecognised` explains why no format was recognised. `completions` adds missing invocations, `workload` infers the
-//! workload, and `unsupported` names the tests that have none. `exported` reads the EDN that this project writes.
-//! `intervals` reads JSON and CSV with one record for each operation, and orders them by time.
+//! `source` streams a file through the parser of its format. The parsers `jepsen`, `json`, `txt`, `log` and `sessions`
+//! yield events (`raw`), which `assemble` pairs under the same rules for all formats. `intervals` reads JSON and CSV
+//! with one record for each operation. `exported` reads the EDN that this project writes.
+//!
+//! `edn` and `scalar` read the notation that most formats share, and `fields` knows the names of fields. `format`
+//! recognises a format, and `unrecognised` explains why none was recognised. `completions` adds missing invocations,
+//! `times` orders events by their times, `workload` infers the workload, and `unsupported` names the tests that have
+//! none.
 //!
 //! All readers follow these rules:
 //!
 //! - A reader never guesses. It refuses malformed input, and reports the line, the column and what
 //!   was expected. Harmless oddities become warnings on the history.
 //! - The clocks of other tools are unreliable, so events are ordered by line ([`Order::Position`]).
-//! - Memory use is linear in the size of the input, and values that are nested too deeply are
-//!   refused.
+//! - Only the operations stay in memory. Events wait only if they must be sorted by time.
 //!
-//! The readers do not decompress files, do not open files, and do not interpret operations.
-//!
-//! A completion may reorder the steps of a transaction, if the steps of each key keep their order.
-//! In an invocation, `[:r key]` means `[:r key nil]`.
+//! The readers do not decompress files, do not open files, and do not judge operations.
 //!
 //! [`Order::Position`]: crate::Order::Position
 
+mod absent;
 mod assemble;
+mod clock;
 mod completions;
 mod edn;
-mod elle;
 mod exported;
+mod fields;
 mod format;
 mod intervals;
 mod jepsen;
+mod json;
 mod log;
-mod porcupine;
+mod options;
 mod raw;
 mod scalar;
 mod sessions;
+mod source;
 mod text;
 mod times;
 mod txt;
@@ -43,68 +44,132 @@ mod unrecognised;
 mod unsupported;
 mod workload;
 
-use crate::{Event, Header, History, HistoryError, Order, encoding, read_jsonl};
-use serde_json::Value;
-use std::borrow::Cow;
-use text::{SyntaxError, Text};
+use crate::encoding::{self, BlockDecoder, Misfit};
+use crate::{Event, History, HistoryError, LONGEST_LINE_BYTES, read_jsonl};
+use assemble::Events;
+use intervals::Records;
+use source::{FIRST_BLOCK_BYTES, Source};
+use std::io::{BufRead, BufReader, Read};
+use text::{Place, SyntaxError};
 
+pub use fields::FieldName;
 pub use format::{Format, ParseFormatError};
+pub use options::ForeignOptions;
 pub use unrecognised::Unrecognised;
 
 /// The error of a compare-and-set that found another value.
 const MISMATCH: &str = "mismatch";
 
-/// Options for reading a history that another tool recorded.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ForeignOptions {
-    /// The format of the history. [`Format::detect`] can find it.
-    pub format: Format,
-    /// The workload of the history. If `None`, the workload is inferred from the functions, which
-    /// must fit exactly one workload.
-    pub workload: Option<String>,
-    /// Whether each value is a pair of a key and a value, as Jepsen's independent tests print it.
-    pub independent: bool,
-    /// The initial value of every key. The default is the initial value that the format defines, or
-    /// else null.
-    pub initial: Option<Value>,
+/// Reads one history from one file of another tool, or from several.
+///
+/// The lines of several files are numbered on, as if they were one file.
+pub struct ForeignReader<'a> {
+    options: &'a ForeignOptions,
+    /// `None` before the first file.
+    collected: Option<Collected<'a>>,
+    next_line: u64,
 }
 
-impl ForeignOptions {
-    /// Creates options for a format. Everything else is inferred from the history.
+enum Collected<'a> {
+    Events(Box<Events<'a>>),
+    Records(Records<'a>),
+    Export(History, Vec<u64>),
+}
+
+impl<'a> ForeignReader<'a> {
+    /// Creates a reader that has read nothing.
     #[must_use]
-    pub fn new(format: Format) -> Self {
-        Self { format, workload: None, independent: false, initial: None }
+    pub fn new(options: &'a ForeignOptions) -> Self {
+        Self { options, collected: None, next_line: 1 }
     }
 
-    /// Returns whether a user's model will judge the history.
-    fn has_model(&self) -> bool {
-        self.workload.as_deref() == Some("model")
+    /// Returns the number that the first line of the next file gets.
+    #[must_use]
+    pub fn next_line(&self) -> u64 {
+        self.next_line
     }
 
-    /// Like [`read_foreign`], but calls `stop` about once per MiB of another tool's history.
+    /// Reads a file of this format. A second file needs [`ForeignOptions::is_joined`].
     ///
     /// # Errors
-    /// As [`read_foreign`], and [`HistoryError::Read`] once `stop` returns true.
-    pub fn read_until(
-        &self,
-        bytes: &[u8],
-        stop: &dyn Fn() -> bool,
-    ) -> Result<History, HistoryError> {
-        read(bytes, self, stop, false)
+    /// [`HistoryError`] names the line, the column if it is known, and what was expected.
+    pub fn add(&mut self, format: Format, input: &mut dyn Read) -> Result<(), HistoryError> {
+        let options = self.options;
+        let place = Place { line: self.next_line, column: 1 };
+        let mut input = BufReader::new(input);
+        let beginning = read_beginning(&mut input, format, place)?;
+        let text = encoding::decode_lossy(&beginning);
+        if let Some(Misfit { at, problem, advice }) = Misfit::find(&text) {
+            return Err(place.locate(&text, SyntaxError::new(at, format!("{problem}; {advice}"))));
+        }
+
+        let format = format.refined(&text, &options.fields);
+        let settings = exported::settings(&text, format);
+        let stated_as = if settings.is_some() { Format::Jsonl } else { format };
+        options.check(stated_as).map_err(|problem| place.refuse(problem))?;
+
+        let marked = beginning.strip_prefix("\u{feff}".as_bytes());
+        let source = &mut Source {
+            input: &mut marked.unwrap_or(&beginning).chain(input),
+            decoder: BlockDecoder::new(format == Format::Csv && marked.is_none()),
+            threads: options.threads,
+            place,
+        };
+        let has_records = matches!(format, Format::Csv | Format::Records);
+        if let Some(settings) = settings {
+            let (history, lines) = exported::read(source, settings, options)?;
+            self.collected = Some(Collected::Export(history, lines));
+            return Ok(());
+        }
+        let collected = self.collected.get_or_insert_with(|| match has_records {
+            true => Collected::Records(Records::new(options)),
+            false => Collected::Events(Box::new(Events::new(format, options))),
+        });
+        match collected {
+            Collected::Records(records) if has_records => records.read(source, format)?,
+            Collected::Events(events) if events.format == format => events.read(source)?,
+            _ => return Err(place.refuse(format!("the files before it are not {format}"))),
+        }
+        self.next_line = source.place.line + 1;
+        Ok(())
     }
 
-    /// Like [`Self::read_until`], for a workload in which only the final reads must be up to date. A read that the
-    /// file marks as final gets the argument `"final"`, even if this crate does not know the workload.
+    /// Returns the history, and the line of each of its operations.
     ///
     /// # Errors
-    /// As [`Self::read_until`].
-    pub fn read_with_final_reads(
-        &self,
-        bytes: &[u8],
-        stop: &dyn Fn() -> bool,
-    ) -> Result<History, HistoryError> {
-        read(bytes, self, stop, true)
+    /// [`HistoryError`] names the line of an operation that does not fit the others.
+    pub fn finish(self) -> Result<(History, Vec<u64>), HistoryError> {
+        let (mut history, lines) = match self.collected {
+            None => return Err(HistoryError::Empty),
+            Some(Collected::Events(events)) => events.finish(self.next_line - 1)?,
+            Some(Collected::Records(records)) => records.finish(self.next_line - 1)?,
+            Some(Collected::Export(history, lines)) => (history, lines),
+        };
+        if let Some(word) = self.options.absent.as_ref().filter(|word| !word.is_null()) {
+            history.read_as_absent(word);
+        }
+        Ok((history, lines))
     }
+}
+
+/// Reads enough of a file to tell what it is. UTF-16 is converted as a whole, to UTF-8 with a byte order mark.
+fn read_beginning(
+    input: &mut impl BufRead,
+    format: Format,
+    place: Place,
+) -> Result<Vec<u8>, HistoryError> {
+    let failed = |source| HistoryError::Read { line: place.line, source };
+    let mut bytes = Vec::new();
+    input.take(FIRST_BLOCK_BYTES as u64).read_to_end(&mut bytes).map_err(failed)?;
+    if encoding::is_utf16(&bytes) {
+        input.read_to_end(&mut bytes).map_err(failed)?;
+        return Ok(format!("\u{feff}{}", encoding::decode(&bytes)?).into_bytes());
+    }
+    // The first line of an export holds its header.
+    if format == Format::Edn && bytes.starts_with(b"{") {
+        input.take(LONGEST_LINE_BYTES).read_until(b'\n', &mut bytes).map_err(failed)?;
+    }
+    Ok(bytes)
 }
 
 /// Reads a history in any format.
@@ -115,90 +180,9 @@ impl ForeignOptions {
 /// # Errors
 /// [`HistoryError`] names the line, the column if it is known, and what was expected.
 pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {
-    options.read_until(bytes, &|| false)
-}
-
-/// Reads a history. `is_eventual` says that only final reads must be up to date.
-fn read(
-    bytes: &[u8],
-    options: &ForeignOptions,
-    stop: &dyn Fn() -> bool,
-    is_eventual: bool,
-) -> Result<History, HistoryError> {
-    if options.format == Format::Jsonl {
-        return read_own_format(bytes, options);
+    if options.format != Format::Jsonl {
+        return read_with_lines(bytes, options).map(|(history, _)| history);
     }
-    let (format, decoded) = decode(bytes, options.format)?;
-    let options = &ForeignOptions { format, ..options.clone() };
-    let mut text = Text::until(&decoded, stop);
-
-    let Some(reader) = reader(format) else { return intervals::read(&text, options) };
-    if matches!(options.format, Format::Edn | Format::Porcupine)
-        && let Some(settings) = exported::settings(&text)
-    {
-        return exported::read(&text, settings, options);
-    }
-
-    text.marks_sets = options.has_model();
-    let recorded = reader(&text)?;
-    // If the caller stopped the reading, the events may be incomplete, so fail here.
-    text.proceed(text.as_str().len())?;
-    if recorded.events.is_empty() {
-        let problem = format!("there is no operation in this history of format {}", options.format);
-        return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
-    }
-
-    let mut history = assemble::assemble(recorded, options, is_eventual)?;
-    if options.format == Format::IsoVista {
-        sessions::state_initial_value(&mut history);
-    }
-    Ok(history)
-}
-
-/// Returns the format of a file, which may be more exact than the `named` one, and its text.
-fn decode(bytes: &[u8], named: Format) -> Result<(Format, Cow<'_, str>), HistoryError> {
-    let format = named.refined(bytes);
-    let decode = if format == Format::Csv { encoding::decode_table } else { encoding::decode };
-    Ok((format, decode(bytes)?))
-}
-
-/// Returns the 1-based line number of the event with this index. A history does not store line
-/// numbers, so this parses the input again.
-#[must_use]
-pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
-    let (format, decoded) = decode(bytes, format).ok()?;
-    let text = Text::new(&decoded);
-    if format == Format::Jsonl {
-        let is_event =
-            |line| serde_json::from_str(line).is_ok_and(|event: Event| event.index == index);
-        return text
-            .lines()
-            .find(|line| !line.text.is_empty() && is_event(line.text))
-            .map(|line| line.number);
-    }
-    let Some(reader) = reader(format) else {
-        return intervals::line_of_event(&text, format, index);
-    };
-    assemble::line_of_event(reader(&text).ok()?.events, format, index)
-}
-
-type Reader = fn(&Text<'_>) -> Result<raw::RecordedEvents, HistoryError>;
-
-/// Returns the reader of a format, or `None` if the format does not go through `assemble`.
-fn reader(format: Format) -> Option<Reader> {
-    Some(match format {
-        Format::Jsonl | Format::Csv | Format::Records => return None,
-        Format::Edn => jepsen::read,
-        Format::Txt => txt::read,
-        Format::Log => log::read,
-        Format::Porcupine => porcupine::read,
-        Format::Elle => elle::read,
-        Format::Awdit => sessions::read_awdit,
-        Format::IsoVista => sessions::read_isovista,
-    })
-}
-
-fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {
     if options.independent {
         let problem = "this history is in the native format: its keys are in its `key` fields";
         return Err(HistoryError::Header { column: 1, problem: problem.to_owned() });
@@ -208,34 +192,30 @@ fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, Hi
         true => read_jsonl(encoding::decode(bytes)?.as_bytes())?,
         false => read_jsonl(bytes)?,
     };
-    override_header(&mut history, options);
+    options.override_header(&mut history);
     Ok(history)
 }
 
-/// Replaces the workload and the initial value that a file states with those in the options.
-fn override_header(history: &mut History, options: &ForeignOptions) {
-    if let Some(workload) = &options.workload {
-        history.header.workload.clone_from(workload);
-        history.workload_assumed = false;
-    }
-    if let Some(initial) = &options.initial {
-        history.header.initial.clone_from(initial);
-        history.initial_assumed = false;
-    }
+fn read_with_lines(
+    mut input: impl Read,
+    options: &ForeignOptions,
+) -> Result<(History, Vec<u64>), HistoryError> {
+    let mut reader = ForeignReader::new(options);
+    reader.add(options.format, &mut input)?;
+    reader.finish()
 }
 
-/// Pairs the events into a history. `lines` holds the line of each event, for the error.
-fn pair(
-    header: Header,
-    events: Vec<Event>,
-    order: Order,
-    lines: &[u64],
-) -> Result<History, HistoryError> {
-    History::from_events(header, events, order).map_err(|error| match error {
-        HistoryError::Contradiction { position, problem, .. } => {
-            let line = lines.get(position as usize - 1).copied();
-            HistoryError::Contradiction { line, position, problem }
-        }
-        other => other,
-    })
+/// Returns the line of the operation with this index, counted from 1. A history does not store line
+/// numbers, so this parses the input again.
+#[must_use]
+pub fn line_of_operation(input: impl Read, options: &ForeignOptions, index: u64) -> Option<u64> {
+    if options.format == Format::Jsonl {
+        let is_wanted =
+            |line: &str| serde_json::from_str(line).is_ok_and(|event: Event| event.index == index);
+        let mut lines = BufReader::new(input).lines().map_while(Result::ok).zip(1..);
+        return lines.find(|(line, _)| is_wanted(line)).map(|(_, number)| number);
+    }
+    let (history, lines) = read_with_lines(input, options).ok()?;
+    let position = history.operations.iter().position(|operation| operation.index == index)?;
+    Some(lines[position])
 }

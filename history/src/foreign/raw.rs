@@ -4,9 +4,15 @@
 //! a value. Other fields are ignored. An event that lacks a required field is refused, because the
 //! reader would have to guess the missing process or answer.
 
+use super::fields::{FieldName, event_name, names_key};
 use super::scalar::shortened;
-use crate::{Kind, Nanos, value_text};
-use serde_json::{Map, Value, json};
+use super::{ForeignOptions, Format, MISMATCH, json};
+use crate::name::NameInterner;
+use crate::{Kind, Name, Nanos, key_text, normalize_numbers, sets, value_text};
+use serde_json::{Value, json};
+
+/// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
+const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
 /// The process of a recorded event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,40 +37,135 @@ pub(super) struct RawEvent {
     pub(super) other_time: Option<Box<Value>>,
     pub(super) process: RecordedProcess,
     pub(super) kind: Kind,
-    pub(super) f: Option<String>,
-    pub(super) key: Option<String>,
+    pub(super) f: Option<Name>,
+    pub(super) key: Option<Name>,
     pub(super) value: Value,
-    pub(super) error: Option<String>,
+    pub(super) error: Option<Name>,
     /// Whether the event is marked as a read at the end of the run (`:final? true`).
     pub(super) is_final: bool,
+    /// Whether the event is a last line without a newline, whose end may be missing.
+    pub(super) may_be_cut: bool,
 }
 
-/// The events that a reader found.
-pub(super) struct RecordedEvents {
-    /// All events in the order in which they were written.
-    pub(super) events: Vec<RawEvent>,
-    /// Whether the last line was left out, because it may have been cut off.
-    pub(super) left_out: bool,
+/// The value of a field. Most are words, which need no copy.
+pub(super) enum Cell<'a> {
+    Word(&'a str),
+    Value(Value),
 }
 
-impl RawEvent {
-    /// Converts a map into an event. The error says what is missing or wrong. It has no column, so
-    /// the caller reports the start of the map.
-    pub(super) fn from_map(mut map: Map<String, Value>, line: u64) -> Result<Self, String> {
-        let recorded = map.remove("process");
-        let process = match &recorded {
-            None | Some(Value::Null) if may_lack_process(&map) => RecordedProcess::Unnamed,
-            None | Some(Value::Null) => return Err("an operation needs :process".to_owned()),
-            Some(process) => parse_process(process)?,
-        };
+impl<'a> Cell<'a> {
+    pub(super) fn of_json(text: &'a str) -> Result<Self, String> {
+        json::plain_string(text)
+            .map_or_else(|| json::value(text).map(Self::Value), |word| Ok(Self::Word(word)))
+    }
 
-        let kind = take_kind(&mut map)?;
-        if let Some(Value::String(name)) = &recorded {
-            refuse_named_client(name, kind)?;
+    pub(super) fn as_str(&self) -> Option<&str> {
+        match self {
+            Self::Word(word) => Some(word),
+            Self::Value(value) => value.as_str(),
         }
+    }
 
-        let f = take_function(&mut map)?;
-        let value = take_value(&mut map, f.as_deref(), kind);
+    pub(super) fn into_value(self) -> Value {
+        match self {
+            Self::Word(word) => word.into(),
+            Self::Value(value) => value,
+        }
+    }
+
+    fn is_null(&self) -> bool {
+        matches!(self, Self::Value(Value::Null))
+    }
+
+    /// Returns a string as it is, and any other value but null as JSON.
+    fn into_name(self, names: &mut NameInterner) -> Option<Name> {
+        match self.as_str() {
+            Some(text) => Some(names.intern(text)),
+            None if self.is_null() => None,
+            None => Some(names.intern(&value_text(&self.into_value()))),
+        }
+    }
+}
+
+/// The fields of a map that can matter.
+#[derive(Default)]
+pub(super) struct EventFields<'a> {
+    index: Option<Cell<'a>>,
+    time: Option<Cell<'a>>,
+    process: Option<Cell<'a>>,
+    kind: Option<Cell<'a>>,
+    f: Option<Cell<'a>>,
+    key: Option<Cell<'a>>,
+    value: Option<Cell<'a>>,
+    error: Option<Cell<'a>>,
+    /// The fields that only some tests and exports have.
+    rare: Vec<(&'static str, Cell<'a>)>,
+}
+
+impl<'a> EventFields<'a> {
+    const RARE: [&'static str; 6] =
+        ["node", "final?", "seek-to-beginning?", "rebalance-log", "marks", "initial?"];
+
+    pub(super) fn set(
+        &mut self,
+        fields: &[FieldName],
+        name: &str,
+        cell: Cell<'a>,
+    ) -> Result<(), String> {
+        let name = if fields.is_empty() { name } else { event_name(fields, name) };
+        let slot = match name {
+            "index" => &mut self.index,
+            "time" => &mut self.time,
+            "process" => &mut self.process,
+            "type" => &mut self.kind,
+            "f" => &mut self.f,
+            "key" => &mut self.key,
+            "value" => &mut self.value,
+            "error" => &mut self.error,
+            _ => {
+                let rare = Self::RARE.into_iter().find(|rare| *rare == name);
+                self.rare.extend(rare.map(|name| (name, cell)));
+                return Ok(());
+            }
+        };
+        match slot.replace(cell) {
+            None => Ok(()),
+            Some(_) => Err(format!("the field `{name}` appears twice")),
+        }
+    }
+
+    pub(super) fn take_rare(&mut self, name: &str) -> Option<Value> {
+        let position = self.rare.iter().position(|(found, _)| *found == name)?;
+        Some(self.rare.swap_remove(position).1.into_value())
+    }
+
+    /// Takes the event out of the fields. The error says what is missing or wrong.
+    pub(super) fn event(&mut self, names: &mut NameInterner) -> Result<RawEvent, String> {
+        let shown = |cell: Cell<'_>| shortened(&cell.into_value().to_string()).to_owned();
+        let kind = match self.kind.take() {
+            Some(cell) => match cell.as_str() {
+                Some(name) => kind(name)?,
+                None => return Err(format!(":type is {}, {KINDS}", shown(cell))),
+            },
+            None => return Err(format!("an operation needs :type, {KINDS}")),
+        };
+        let f = match self.f.take().filter(|cell| !cell.is_null()) {
+            Some(cell) if cell.as_str().is_none() => {
+                return Err(format!(":f is {}, expected a name", shown(cell)));
+            }
+            cell => cell.and_then(|cell| cell.into_name(names)),
+        };
+        let value = self.take_value(f.as_deref(), kind);
+
+        let process = match self.process.take().map(Cell::into_value).unwrap_or_default() {
+            Value::Null if may_lack_process(kind, f.as_deref(), &value) => RecordedProcess::Unnamed,
+            Value::Null => return Err("an operation needs :process".to_owned()),
+            recorded => {
+                let process = parse_process(&recorded)?;
+                recorded.as_str().map_or(Ok(()), |name| refuse_named_client(name, kind))?;
+                process
+            }
+        };
         let is_read = matches!(f.as_deref(), Some("read" | "r" | "get"));
         if value.is_none() && kind == Kind::Ok && is_read && process != RecordedProcess::Nemesis {
             return Err(
@@ -73,54 +174,133 @@ impl RawEvent {
         }
 
         // Times such as dates or fractional seconds are kept for `times` to convert.
-        let other_time = map.get("time").filter(|time| !time.is_u64() && !time.is_null());
-        let unsigned = |name| map.get(name).and_then(Value::as_u64);
-        Ok(Self {
-            line,
-            index: unsigned("index"),
-            time: unsigned("time").map(Nanos),
-            other_time: other_time.cloned().map(Box::new),
+        let time = self.time.take().map(Cell::into_value).unwrap_or_default();
+        Ok(RawEvent {
+            index: self.index.take().and_then(|index| index.into_value().as_u64()),
+            time: time.as_u64().map(Nanos),
+            other_time: (!time.is_u64() && !time.is_null()).then(|| Box::new(time)),
+            key: self.key.take().and_then(|key| key.into_name(names)),
+            error: self.error.take().and_then(|error| error.into_name(names)),
+            is_final: self.take_rare("final?").is_some_and(|mark| mark == true),
+            ..RawEvent::new(process, kind, f, value.unwrap_or_default())
+        })
+    }
+
+    /// Takes the value, and adds what Jepsen's kafka test records in other fields.
+    fn take_value(&mut self, f: Option<&str>, kind: Kind) -> Option<Value> {
+        let mut value = self.value.take().map(Cell::into_value);
+        // In Jepsen's kafka test, this field says where the next poll starts.
+        if f == Some("assign") && self.take_rare("seek-to-beginning?") == Some(json!(true)) {
+            value = Some(json!({"from-beginning": value}));
+        }
+        if let (Some(Value::Array(steps)), Some(Value::Array(log))) =
+            (&mut value, self.take_rare("rebalance-log"))
+            && kind == Kind::Ok
+        {
+            mark_rebalances(steps, &log);
+        }
+        value
+    }
+}
+
+impl RawEvent {
+    /// Creates an event without a line, an index, a time, a key and an error.
+    pub(super) fn new(process: RecordedProcess, kind: Kind, f: Option<Name>, value: Value) -> Self {
+        Self {
+            line: 0,
+            index: None,
+            time: None,
+            other_time: None,
             process,
             kind,
             f,
-            key: map.get("key").filter(|key| !key.is_null()).map(text),
-            value: value.unwrap_or_default(),
-            error: map.get("error").filter(|error| !error.is_null()).map(text),
-            is_final: map.get("final?") == Some(&Value::Bool(true)),
-        })
+            key: None,
+            value,
+            error: None,
+            is_final: false,
+            may_be_cut: false,
+        }
+    }
+
+    /// Converts the conventions of other tools to those of this project.
+    pub(super) fn normalized(
+        mut self,
+        format: Format,
+        options: &ForeignOptions,
+        names: &mut NameInterner,
+    ) -> Result<Self, String> {
+        normalize_numbers(&mut self.value);
+        // For a user's model, the reader has marked each set (see `sets`). Only answers keep the marks.
+        if options.has_model()
+            && (self.kind != Kind::Ok || self.process == RecordedProcess::Nemesis)
+        {
+            sets::to_lists(&mut self.value);
+        }
+        if self.process == RecordedProcess::Nemesis {
+            self.key = None;
+            return Ok(self);
+        }
+
+        if let Some(f) = self.f.as_deref().filter(|f| usual_function(f) != *f) {
+            self.f = Some(names.intern(usual_function(f)));
+        }
+        // In native histories, `mismatch` means that a compare-and-set found another value. Here it may mean anything.
+        if format != Format::Log && self.error.as_deref() == Some(MISMATCH) {
+            self.error = Some(names.intern(":mismatch"));
+        }
+        if options.independent {
+            self.split_key(names)?;
+        }
+        if self.kind != Kind::Invoke {
+            return Ok(self);
+        }
+
+        let f = self.f.as_deref().unwrap_or_default();
+        let items = self.value.as_array().map(Vec::as_slice);
+        if matches!(items, Some([key, Value::Null]) if !key.is_null())
+            && WITHOUT_ARGUMENT.contains(&f)
+        {
+            Err(format!(
+                "this {f} is invoked with a pair: if that is [key value], pass --independent"
+            ))
+        } else if self.key.is_none() && format == Format::Porcupine {
+            Err("an operation of this format needs :key".to_owned())
+        } else if self.key.is_none() && names_key(&options.fields) {
+            Err("this operation lacks the field that `--field key` names".to_owned())
+        } else {
+            Ok(self)
+        }
+    }
+
+    /// Splits `[key value]`, or the `[key old new]` of a compare-and-set. A fail or info often contains an error
+    /// instead of the pair, so such an event is left to get the key of its invocation.
+    fn split_key(&mut self, names: &mut NameInterner) -> Result<(), &'static str> {
+        if self.key.is_some() {
+            return Err("this operation has a :key; --independent is for keys within values");
+        }
+        if matches!(self.kind, Kind::Fail | Kind::Info) {
+            return Ok(());
+        }
+        let (key, value) = match self.value.as_array_mut().map(Vec::as_mut_slice) {
+            Some([key, value]) => (key_text(key), value.take()),
+            Some([key, old, new]) if self.f.as_deref() == Some("cas") => {
+                (key_text(key), json!([old, new]))
+            }
+            _ => return Err("with --independent a value is a pair, [key value]"),
+        };
+        self.key = Some(names.intern(&key));
+        self.value = value;
+        Ok(())
     }
 }
 
-fn take_kind(map: &mut Map<String, Value>) -> Result<Kind, String> {
-    match map.remove("type") {
-        Some(Value::String(name)) => kind(&name),
-        Some(other) => Err(format!(":type is {}, {KINDS}", shortened(&other.to_string()))),
-        None => Err(format!("an operation needs :type, {KINDS}")),
+/// Returns the name that the workloads have for a function of Jepsen.
+pub(super) fn usual_function(f: &str) -> &str {
+    match f {
+        "r" | "get" => "read",
+        "w" | "put" => "write",
+        _ => f,
     }
-}
-
-fn take_function(map: &mut Map<String, Value>) -> Result<Option<String>, String> {
-    match map.remove("f") {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(f)) => Ok(Some(f)),
-        Some(other) => Err(format!(":f is {}, expected a name", shortened(&other.to_string()))),
-    }
-}
-
-/// Takes the value out of the map, and adds what Jepsen's kafka test records in other fields.
-fn take_value(map: &mut Map<String, Value>, f: Option<&str>, kind: Kind) -> Option<Value> {
-    let mut value = map.remove("value");
-    // In Jepsen's kafka test, this field says where the next poll starts.
-    if f == Some("assign") && map.get("seek-to-beginning?") == Some(&json!(true)) {
-        value = Some(json!({"from-beginning": value}));
-    }
-    if let (Some(Value::Array(steps)), Some(Value::Array(log))) =
-        (&mut value, map.get("rebalance-log"))
-        && kind == Kind::Ok
-    {
-        mark_rebalances(steps, log);
-    }
-    value
 }
 
 /// Adds the keys of a `:rebalance-log` to each completed poll: `["poll", messages, {"rebalanced": keys}]`.
@@ -134,11 +314,19 @@ fn mark_rebalances(steps: &mut [Value], log: &[Value]) {
 }
 
 /// Returns whether an event needs no process: it is a transaction, or may belong to a history of completions.
-fn may_lack_process(map: &Map<String, Value>) -> bool {
-    let name = |field: &str| map.get(field).and_then(Value::as_str);
-    map.get("value").is_some_and(is_transaction)
-        || matches!(name("type"), Some("ok" | "fail" | "info"))
-            && matches!(name("f"), Some("txn" | "transfer" | "read" | "generate"))
+fn may_lack_process(kind: Kind, f: Option<&str>, value: &Option<Value>) -> bool {
+    value.as_ref().is_some_and(is_transaction)
+        || kind != Kind::Invoke && matches!(f, Some("txn" | "transfer" | "read" | "generate"))
+}
+
+/// Returns a transaction as it was invoked, before its reads had values.
+pub(super) fn without_answers(mut transaction: Value) -> Value {
+    if is_transaction(&transaction) {
+        let steps = transaction.as_array_mut().into_iter().flatten();
+        let reads = steps.filter(|step| step[0] == "r" || step[0] == "read");
+        reads.filter_map(|read| read.get_mut(2)).for_each(|answer| *answer = Value::Null);
+    }
+    transaction
 }
 
 /// Returns whether a value is a list of micro-operations such as `[:append k v]`. A read may lack its result.
@@ -199,12 +387,4 @@ pub(super) fn refuse_named_client(name: &str, kind: Kind) -> Result<(), String> 
          process; only a nemesis has a name",
         shortened(name)
     ))
-}
-
-/// Returns a value as text, for display.
-fn text(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        other => value_text(other),
-    }
 }

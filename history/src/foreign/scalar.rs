@@ -8,6 +8,11 @@ use serde_json::Value;
 
 /// Parses a token that is not a collection, a string or a character.
 pub(super) fn atom(token: &str) -> Result<Value, String> {
+    if !token.starts_with(['0', '+'])
+        && let Ok(natural) = token.parse::<u64>()
+    {
+        return Ok(natural.into());
+    }
     let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
     if unsigned.starts_with(|first: char| first.is_ascii_digit()) {
         return number(token).ok_or_else(|| format!("`{}` is not a number", shortened(token)));
@@ -32,6 +37,14 @@ pub(super) fn atom(token: &str) -> Result<Value, String> {
 /// Returns the start of a token, for an error message.
 pub(super) fn shortened(token: &str) -> &str {
     token.char_indices().nth(40).map_or(token, |(end, _)| &token[..end])
+}
+
+/// Lists the first few names, each in backticks.
+pub(super) fn listed(names: &[impl AsRef<str>]) -> String {
+    const SHOWN: usize = 12;
+    let shown = names.iter().take(SHOWN).map(|name| format!("`{}`", shortened(name.as_ref())));
+    let more = (names.len() > SHOWN).then(|| "…".to_owned());
+    Vec::from_iter(shown.chain(more)).join(", ")
 }
 
 /// Parses an integer, a ratio or a decimal. Returns `None` if the token is malformed or ambiguous.

@@ -11,9 +11,11 @@
 //! order of transactions in different sessions is unknown, so all events get the same time, which
 //! makes the sessions concurrent.
 
-use super::raw::{RawEvent, RecordedEvents, RecordedProcess};
-use super::text::{Line, SyntaxError, Text};
-use crate::{History, HistoryError, Kind, Nanos, Operation, Outcome, Process};
+use super::Format;
+use super::raw::{self, RawEvent, RecordedProcess};
+use super::source::{Block, Progress, Source};
+use super::text::{SyntaxError, lines};
+use crate::{History, HistoryError, Kind, Name, Nanos, Operation, Outcome, Process};
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 
@@ -24,48 +26,85 @@ const FUNCTION: usize = 0;
 const KEY: usize = 1;
 const VALUE: usize = 2;
 
-/// A read or write, with its session and transaction.
-struct Access {
-    value: Value,
-    session: u64,
-    transaction: i64,
+/// What a line says.
+enum Entry {
+    /// A read or write. In IsoVista's format, it names its session and its transaction.
+    Access(Value, Option<(u64, i64)>),
+    NextTransaction,
+    NextSession,
 }
 
-/// Returns the operations of a history in AWDIT's format.
-pub(super) fn read_awdit(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let mut session = 0;
-    let mut transaction = 0;
-    let parse = |line: &Line<'_>| {
-        let words = line.text.trim();
-        if is_rule(words, '=') {
-            session += 1;
-            transaction += 1;
-            return Ok(None);
+/// Returns the events of a file. AWDIT's sessions are numbered from `next_session`, which is advanced past them.
+pub(super) fn read(
+    source: &mut Source<'_>,
+    format: Format,
+    next_session: &mut u64,
+) -> Result<impl Iterator<Item = RawEvent> + use<>, HistoryError> {
+    let mut transactions: Vec<Transaction> = Vec::new();
+    // The position in `transactions` of each pair of a session and a transaction number.
+    let mut positions = HashMap::new();
+    let mut current_transaction = 0;
+    source.parse(&|block, progress| parse(block, progress, format), |place, entry| {
+        match entry {
+            Entry::NextTransaction => current_transaction += 1,
+            Entry::NextSession => *next_session += 1,
+            Entry::Access(access, numbers) => {
+                let (session, transaction) =
+                    numbers.unwrap_or((*next_session, current_transaction));
+                // The file does not say which aborted accesses belong together, so each is a transaction.
+                let is_aborted = transaction == ABORTED;
+                let position = match is_aborted {
+                    true => transactions.len(),
+                    false => *positions.entry((session, transaction)).or_insert(transactions.len()),
+                };
+                if position == transactions.len() {
+                    let line = place.line;
+                    transactions.push(Transaction {
+                        line,
+                        session,
+                        is_aborted,
+                        accesses: Vec::new(),
+                    });
+                }
+                transactions[position].accesses.push(access);
+            }
         }
-        if is_rule(words, '-') {
-            transaction += 1;
-            return Ok(None);
-        }
-        let value =
-            awdit_access(words).ok_or("expected `r KEY VALUE`, `w KEY VALUE`, --- or ===")?;
-        Ok(Some(Access { value, session, transaction }))
-    };
-    collect(text, parse)
+        Ok(())
+    })?;
+    *next_session += 1;
+
+    let f = Name::from("txn");
+    Ok(transactions.into_iter().flat_map(move |it| invocation_and_completion(it, &f)))
 }
 
-/// Returns the operations of a history in IsoVista's format.
-pub(super) fn read_isovista(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    collect(text, |line| {
-        let access = isovista_access(line.text.trim());
-        access.map(Some).ok_or("expected `r(KEY,VALUE,SESSION,TRANSACTION)` or the same with `w`")
-    })
+fn parse(
+    block: &Block,
+    progress: &mut Progress<(), Entry>,
+    format: Format,
+) -> Result<(), SyntaxError> {
+    let text = block.whole_lines();
+    for line in lines(text) {
+        progress.at = line.at;
+        let entry = match line.text.trim() {
+            words if format == Format::IsoVista => isovista_access(words)
+                .ok_or("expected `r(KEY,VALUE,SESSION,TRANSACTION)` or the same with `w`"),
+            words if is_rule(words, '=') => Ok(Entry::NextSession),
+            words if is_rule(words, '-') => Ok(Entry::NextTransaction),
+            words => awdit_access(words)
+                .map(|access| Entry::Access(access, None))
+                .ok_or("expected `r KEY VALUE`, `w KEY VALUE`, --- or ==="),
+        };
+        progress.items.push((line.at, entry.map_err(|why| SyntaxError::new(line.at, why))?));
+    }
+    progress.at = text.len();
+    Ok(())
 }
 
 /// States the initial value of a history in IsoVista's format, unless the caller has stated another one.
 ///
 /// A setup transaction ran before all sessions began, which no order of events can say at every isolation level. So it
 /// is removed, and its value becomes the initial one. Without it keys start at 0, unless other transactions write 0.
-pub(super) fn state_initial_value(history: &mut History) {
+pub(super) fn state_initial_value(history: &mut History, lines: &mut Vec<u64>) {
     let setup = setup(&history.operations);
     let writes_zero =
         |operation| accesses(operation).any(|access| access[FUNCTION] == "w" && access[VALUE] == 0);
@@ -80,6 +119,7 @@ pub(super) fn state_initial_value(history: &mut History) {
     }
     if let Some((place, value)) = setup {
         history.operations.remove(place);
+        lines.remove(place);
         if value != 0 {
             history.warnings.push(format!(
                 "the first transaction writes {value} to every key, so it counts as the setup before all sessions"
@@ -160,7 +200,7 @@ fn awdit_access(line: &str) -> Option<Value> {
 }
 
 /// Parses `r(KEY,VALUE,SESSION,TRANSACTION)`, or the same with `w`.
-fn isovista_access(line: &str) -> Option<Access> {
+fn isovista_access(line: &str) -> Option<Entry> {
     let (function, rest) = line.strip_suffix(')')?.split_once('(')?;
     let mut numbers = rest.split(',').map(|text| number(text.trim()));
     let key = numbers.next()??;
@@ -173,7 +213,7 @@ fn isovista_access(line: &str) -> Option<Access> {
     // An aborted transaction has no place in the order of its session, so it may have no session.
     let session =
         u64::try_from(if transaction == ABORTED { session.max(0) } else { session }).ok()?;
-    is_access.then(|| Access { value: json!([function, key, value]), session, transaction })
+    is_access.then(|| Entry::Access(json!([function, key, value]), Some((session, transaction))))
 }
 
 fn number(text: &str) -> Option<i64> {
@@ -188,62 +228,17 @@ struct Transaction {
     accesses: Vec<Value>,
 }
 
-/// Collects the accesses of each transaction, in the order of the file. `parse` returns `None` for a line that
-/// is only a separator.
-fn collect(
-    text: &Text<'_>,
-    mut parse: impl FnMut(&Line<'_>) -> Result<Option<Access>, &'static str>,
-) -> Result<RecordedEvents, HistoryError> {
-    let mut transactions: Vec<Transaction> = Vec::new();
-    // The position in `transactions` of each pair of a session and a transaction number.
-    let mut places = HashMap::new();
-    for line in text.lines().filter(|line| !line.text.trim().is_empty()) {
-        let access = parse(&line);
-        let access = access.map_err(|why| text.refuse(SyntaxError::new(line.at, why)))?;
-        let Some(Access { value, session, transaction }) = access else { continue };
-        let is_aborted = transaction == ABORTED;
-
-        // The file does not say which aborted accesses belong together, so each is a transaction.
-        let place = match is_aborted {
-            true => transactions.len(),
-            false => *places.entry((session, transaction)).or_insert(transactions.len()),
-        };
-        if place == transactions.len() {
-            transactions.push(Transaction {
-                line: line.number,
-                session,
-                is_aborted,
-                accesses: Vec::new(),
-            });
-        }
-        transactions[place].accesses.push(value);
-    }
-
-    let events = transactions.into_iter().flat_map(invocation_and_completion).collect();
-    Ok(RecordedEvents { events, left_out: false })
-}
-
 /// Returns the two events of a transaction. In the invocation, the reads have no results yet.
-fn invocation_and_completion(transaction: Transaction) -> [RawEvent; 2] {
-    let asked = transaction.accesses.iter().map(|access| match &access[FUNCTION] {
-        function if function == "r" => json!([function, access[KEY], null]),
-        _ => access.clone(),
-    });
-    let asked = Value::Array(asked.collect());
-    let end = if transaction.is_aborted { Kind::Fail } else { Kind::Ok };
-    [(Kind::Invoke, asked), (end, Value::Array(transaction.accesses))].map(|(kind, value)| {
-        RawEvent {
-            line: transaction.line,
-            index: None,
+fn invocation_and_completion(transaction: Transaction, f: &Name) -> [RawEvent; 2] {
+    let Transaction { line, session, is_aborted, accesses } = transaction;
+    let accesses = Value::Array(accesses);
+    let end = if is_aborted { Kind::Fail } else { Kind::Ok };
+    [(Kind::Invoke, raw::without_answers(accesses.clone())), (end, accesses)].map(
+        |(kind, value)| RawEvent {
+            line,
             time: Some(Nanos(0)),
-            process: RecordedProcess::Client(transaction.session),
-            kind,
-            f: Some("txn".to_owned()),
-            key: None,
-            value,
-            error: (kind == Kind::Fail).then(|| "aborted".to_owned()),
-            other_time: None,
-            is_final: false,
-        }
-    })
+            error: (kind == Kind::Fail).then(|| "aborted".into()),
+            ..RawEvent::new(RecordedProcess::Client(session), kind, Some(f.clone()), value)
+        },
+    )
 }

@@ -8,13 +8,29 @@
 //!
 //! Times that are fractional seconds or dates are first converted to whole nanoseconds.
 
+use super::clock::{self, BILLION};
 use super::raw::RawEvent;
 use crate::header::EXAMPLE;
-use crate::{Nanos, Order, value_text};
-use jiff::Timestamp;
+use crate::{HistoryError, Nanos, Order};
 use serde_json::Value;
 
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
+/// Sorts the events of several files by their times.
+pub(super) fn merge(events: &mut [RawEvent]) -> Result<Order, HistoryError> {
+    convert_other_times(events, &mut Vec::new());
+    if let Some(event) = events.iter().find(|event| event.time.is_none()) {
+        let problem =
+            "--join needs the :time of each event; name another field with `--field time=NAME`";
+        return Err(HistoryError::Event { line: event.line, column: 1, problem: problem.into() });
+    }
+    Ok(sort_by_time(events))
+}
+
+fn sort_by_time(events: &mut [RawEvent]) -> Order {
+    events.sort_by_cached_key(|event| event.time);
+    // The indexes follow the line order, so they no longer increase after sorting by time.
+    events.iter_mut().for_each(|event| event.index = None);
+    Order::Time
+}
 
 /// Sorts the events. Returns whether they are ordered by time or by line.
 pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Order {
@@ -29,10 +45,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
              history of harness itself needs a header as its first line, such as {EXAMPLE})",
             events[at + 1].line
         ));
-        events.sort_by_key(|event| event.time);
-        // The indexes follow the line order, so they no longer increase after sorting by time.
-        events.iter_mut().for_each(|event| event.index = None);
-        return Order::Time;
+        return sort_by_time(events);
     }
 
     let equal = times.windows(2).filter(|pair| pair[1] == pair[0]).count();
@@ -53,7 +66,7 @@ fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
     let nanos_of = |event: &RawEvent| match &event.other_time {
         Some(time) => parse(time),
         // Among such times, an integer counts as whole seconds.
-        None => Some(i128::from(event.time?.0) * NANOS_PER_SECOND),
+        None => Some(i128::from(event.time?.0) * BILLION),
     };
     let Some(times) = events.iter().map(nanos_of).collect::<Option<Vec<i128>>>() else {
         warnings.push(format!(
@@ -73,11 +86,6 @@ fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
 
 /// Returns a number of seconds or a date in nanoseconds. A negative number is a placeholder.
 fn parse(time: &Value) -> Option<i128> {
-    let text = time.as_str().map_or_else(|| value_text(time), str::to_owned);
-    if let Ok(seconds) = text.parse::<f64>() {
-        return (0.0..1e20).contains(&seconds).then_some((seconds * 1e9).round() as i128);
-    }
-    // Dates without an offset are all taken to be in the same time zone.
-    let date = text.parse::<Timestamp>().or_else(|_| format!("{text}Z").parse());
-    date.ok().map(Timestamp::as_nanosecond)
+    let time = clock::parse(time, None).ok()?;
+    Some(time.nanos(true)).filter(|nanos| *nanos >= 0)
 }

@@ -17,35 +17,64 @@
 //! records that a line was left out.
 
 use super::edn::Reader;
-use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess, kind};
-use super::scalar;
-use super::text::{Line, SyntaxError, Text};
-use crate::{HistoryError, Kind, value_text};
+use super::raw::{self, RawEvent, RecordedProcess, kind};
+use super::source::{Block, Progress};
+use super::text::{Line, SyntaxError, lines, offset_of};
+use super::{ForeignOptions, Format, scalar};
+use crate::name::NameInterner;
+use crate::{Kind, Name, Operation, Outcome, Process, value_text};
 use serde_json::Value;
 
 const CELLS: &str = "expected process, type, function and value between tabs";
 
-/// Returns all operations in the order in which they were written.
-pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let mut events = Vec::new();
-    // Whether the next line may continue the text of an error.
-    let mut in_error = false;
-    for line in text.lines().filter(|line| !line.text.trim().is_empty()) {
-        if in_error && !begins_as_operation(line.text) {
+/// Parses the operations of a block. The state says whether the next line may continue the text of an error.
+pub(super) fn parse(
+    block: &Block,
+    progress: &mut Progress<bool, RawEvent>,
+    options: &ForeignOptions,
+) -> Result<(), SyntaxError> {
+    let names = &mut NameInterner::new();
+    let text = block.whole_lines();
+    for line in lines(text) {
+        if progress.state && !begins_as_operation(line.text) {
             continue;
         }
-        let event = operation(&line, line.text);
-        let is_complete = line.terminated
-            || event.as_ref().is_ok_and(|event| is_whole(event, line.text, &events));
-        if !is_complete {
-            return Ok(RecordedEvents { events, left_out: true });
-        }
-        let event = event.map_err(|syntax_error| text.refuse(syntax_error))?;
+        progress.at = line.at;
+        let event = operation(&line, line.text, options.has_model(), names);
+        let event = finish(event, &line, Format::Txt, options, names)?;
         // A trailing tab opens the cell of the error, so its text may begin on the next line.
-        in_error = event.error.is_some() || line.text.ends_with('\t');
-        events.push(event);
+        progress.state = event.error.is_some() || line.text.ends_with('\t');
+        progress.items.push((line.at, event));
     }
-    Ok(RecordedEvents { events, left_out: false })
+    progress.at = text.len();
+    Ok(())
+}
+
+/// Normalizes the event of a line, and marks it if the end of the line may be missing.
+pub(super) fn finish(
+    event: Result<RawEvent, SyntaxError>,
+    line: &Line<'_>,
+    format: Format,
+    options: &ForeignOptions,
+    names: &mut NameInterner,
+) -> Result<RawEvent, SyntaxError> {
+    let event = event.and_then(|event| {
+        event.normalized(format, options, names).map_err(|why| SyntaxError::new(line.at, why))
+    });
+    if line.terminated {
+        return event;
+    }
+    let last = line.text.split_whitespace().next_back().unwrap_or_default();
+    let is_closed =
+        last.ends_with([']', '}', ')', '"']) || matches!(last, "nil" | "true" | "false");
+    Ok(match event {
+        Ok(event) => RawEvent { may_be_cut: event.error.is_none() && !is_closed, ..event },
+        // Only a number can be known to be whole, so this event is left out.
+        Err(_) => RawEvent {
+            may_be_cut: true,
+            ..RawEvent::new(RecordedProcess::Nemesis, Kind::Info, None, Value::Null)
+        },
+    })
 }
 
 /// Returns whether the first cells of this line look like an operation.
@@ -83,24 +112,17 @@ fn is_type(word: &str) -> bool {
     word.strip_prefix(':').is_some_and(|name| kind(name).is_ok())
 }
 
-/// Returns whether this operation is complete rather than cut off. `operation_text` is the text of
-/// the operation, which ends with its value.
-pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEvent]) -> bool {
-    let last = operation_text.split_whitespace().next_back().unwrap_or_default();
-    event.error.is_some()
-        || last.ends_with([']', '}', ')', '"'])
-        || matches!(last, "nil" | "true" | "false")
-        || has_whole_number(event, earlier)
-}
-
 /// Returns whether the value is a number that can safely be treated as untruncated. This holds if
 /// no correct system could have answered with a longer number that starts with the same digits.
 /// Accepting the number then cannot cause a false alarm.
-fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
-    let Some(number) = event.value.as_i64() else { return false };
-    let invocation = earlier.iter().rfind(|other| other.process == event.process);
+pub(super) fn has_whole_number(event: &RawEvent, earlier: &[Operation]) -> bool {
+    let (Some(number), RecordedProcess::Client(client)) = (event.value.as_i64(), event.process)
+    else {
+        return false;
+    };
+    let invocation = earlier.iter().rfind(|other| other.process == Process::Client(client));
     // A completion that repeats its argument is whole.
-    if event.kind != Kind::Invoke && invocation.is_some_and(|asked| asked.value == event.value) {
+    if event.kind != Kind::Invoke && invocation.is_some_and(|asked| asked.input == event.value) {
         return true;
     }
     if event.kind != Kind::Ok || !matches!(event.f.as_deref(), Some("read" | "dequeue")) {
@@ -118,10 +140,9 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
 }
 
 /// Returns the largest magnitude that a counter can have reached, or `None` if nothing was added.
-fn counter_limit(earlier: &[RawEvent]) -> Option<u128> {
-    let is_add =
-        |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
-    let added: u128 = earlier.iter().filter(is_add).map(|add| magnitude(&add.value)).sum();
+fn counter_limit(earlier: &[Operation]) -> Option<u128> {
+    let adds = earlier.iter().filter(|other| other.f == "add");
+    let added: u128 = adds.map(|add| magnitude(&add.input)).sum();
     if added == 0 {
         return None;
     }
@@ -130,12 +151,14 @@ fn counter_limit(earlier: &[RawEvent]) -> Option<u128> {
     Some(added + largest_seen)
 }
 
-/// Returns the items of an event's value if it is a list, and otherwise the value alone.
-fn items(event: &RawEvent) -> &[Value] {
-    match &event.value {
-        Value::Array(items) => items,
-        value => std::slice::from_ref(value),
-    }
+/// Returns the argument and the answer of an operation. A list counts as its items.
+fn items(operation: &Operation) -> impl Iterator<Item = &Value> {
+    let answer = match &operation.outcome {
+        Outcome::Ok { value, .. } => Some(value),
+        Outcome::Fail { .. } | Outcome::Info { .. } => None,
+    };
+    let values = answer.into_iter().chain([&operation.input]);
+    values.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
 }
 
 /// Returns the absolute value of an integer, and 0 for other values.
@@ -144,9 +167,13 @@ fn magnitude(value: &Value) -> u128 {
 }
 
 /// Parses the operation in `operation_text`, which is a part of the line.
-pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError> {
-    // Each cell is a slice of the line, so its address gives its offset in the input.
-    let place = |cell: &str| line.at + (cell.as_ptr() as usize - line.text.as_ptr() as usize);
+pub(super) fn operation(
+    line: &Line<'_>,
+    operation_text: &str,
+    marks_sets: bool,
+    names: &mut NameInterner,
+) -> Result<RawEvent, SyntaxError> {
+    let place = |cell: &str| line.at + offset_of(cell, line.text);
     let cells = cells(operation_text);
     let [name, type_cell, f, rest] = cells[..] else {
         return Err(SyntaxError::new(place(operation_text), CELLS));
@@ -161,7 +188,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
     };
 
     let (value, error) = match process {
-        RecordedProcess::Client(_) | RecordedProcess::Unnamed => value(rest, kind, line.marks_sets)
+        RecordedProcess::Client(_) | RecordedProcess::Unnamed => value(rest, kind, marks_sets)
             .map_err(|syntax_error| {
                 SyntaxError::new(place(rest) + syntax_error.at, syntax_error.problem)
             })?,
@@ -172,19 +199,8 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         }
     };
 
-    Ok(RawEvent {
-        line: line.number,
-        index: None,
-        time: None,
-        other_time: None,
-        process,
-        kind,
-        f: Some(f.to_owned()),
-        key: None,
-        value,
-        error: Some(error.trim()).filter(|error| !error.is_empty()).map(str::to_owned),
-        is_final: false,
-    })
+    let error = Some(error.trim()).filter(|error| !error.is_empty()).map(Name::from);
+    Ok(RawEvent { error, ..RawEvent::new(process, kind, Some(names.intern(f)), value) })
 }
 
 /// Splits the text of an operation into the process, the type, the function and the rest. The rest

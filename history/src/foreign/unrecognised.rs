@@ -5,13 +5,15 @@
 //! hint.
 
 use super::edn::Reader;
-use super::elle::json_error;
-use super::raw::RawEvent;
-use super::text::{Line, SyntaxError, Text};
+use super::format::is_header;
+use super::json::{self, Object};
+use super::scalar::listed;
+use super::text::{self, Line, Place, SyntaxError};
 use super::{Format, intervals, txt};
 use crate::encoding::{Misfit, decode_lossy};
 use crate::header::EXAMPLE;
-use serde_json::{Map, Value};
+use crate::name::NameInterner;
+use serde_json::Value;
 
 /// Explains why the format of a file was not detected, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,17 +74,16 @@ impl Unrecognised {
     pub fn explain(start: &[u8]) -> Option<Self> {
         binary(start).or_else(|| {
             let whole = decode_lossy(start);
-            let text = Text::new(&whole);
             if let Some(Misfit { at, problem, advice }) = Misfit::find(&whole) {
-                let damaged = Self::damaged(&text, SyntaxError::new(at, problem));
+                let damaged = Self::damaged(&whole, SyntaxError::new(at, problem));
                 return Some(Self { advice: advice.to_owned(), ..damaged });
             }
 
             let at = whole.len() - whole.trim_start().len();
             markup(&whole[at..])
-                .or_else(|| json(&text, at))
-                .or_else(|| edn(&text, at))
-                .or_else(|| lines(&text, at))
+                .or_else(|| json(&whole, at))
+                .or_else(|| edn(&whole, at))
+                .or_else(|| lines(&whole))
         })
     }
 
@@ -91,8 +92,9 @@ impl Unrecognised {
     }
 
     /// Returns the explanation for a file whose first value is damaged.
-    fn damaged(text: &Text<'_>, syntax_error: SyntaxError) -> Self {
-        let problem = format!("does not begin like a history: {}", text.refuse(syntax_error));
+    fn damaged(text: &str, syntax_error: SyntaxError) -> Self {
+        let problem =
+            format!("does not begin like a history: {}", Place::START.locate(text, syntax_error));
         Self::new(problem, "correct that line")
     }
 }
@@ -127,8 +129,8 @@ fn markup(text: &str) -> Option<Unrecognised> {
 
 /// Explains a file that contains JSON. It may be a history of this project in another layout,
 /// another file of a run, or damaged JSON.
-fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
-    let whole = &text.as_str()[at..];
+fn json(text: &str, at: usize) -> Option<Unrecognised> {
+    let whole = &text[at..];
     let array_items = whole.strip_prefix('[').map(str::trim_start);
     if array_items.is_some_and(|items| items.starts_with(']')) {
         let advice = "give a file with the operations that were recorded";
@@ -141,22 +143,22 @@ fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
         return None;
     }
     let at = at + whole.len() - object.len();
-    let first = serde_json::Deserializer::from_str(object).into_iter::<Map<String, Value>>().next();
-    match first? {
-        Ok(fields) if fields.contains_key("history") => Some(reformatted(is_in_array)),
-        Ok(fields) => run_file(&fields).or_else(|| Some(unknown_object(text, at, fields))),
-        Err(error) => Some(Unrecognised::damaged(text, json_error(at, object, &error))),
+    match json::next_value::<Object<'_>>(text, at) {
+        Ok((first, _)) if is_header(&first) => Some(reformatted(is_in_array)),
+        Ok((first, _)) => {
+            let names = Vec::from_iter(first.0.iter().map(|(name, _)| &**name));
+            Some(run_file(&names).unwrap_or_else(|| unknown_fields(&names)))
+        }
+        Err(syntax_error) => Some(Unrecognised::damaged(text, syntax_error)),
     }
 }
 
-/// Explains a first object, at the offset `at`, that is neither a header nor an operation.
-fn unknown_object(text: &Text<'_>, at: usize, fields: Map<String, Value>) -> Unrecognised {
-    let problem = match RawEvent::from_map(fields, 0) {
-        Err(problem) => problem,
-        Ok(_) => "this is not an operation".to_owned(),
-    };
-    let advice = format!("the native format begins with a header such as {EXAMPLE}");
-    Unrecognised { advice, ..Unrecognised::damaged(text, SyntaxError::new(at, problem)) }
+/// Explains a first object, or a line of titles, whose names are not those of an operation.
+fn unknown_fields(names: &[&str]) -> Unrecognised {
+    let problem = format!("has no operation that is understood: its fields are {}", listed(names));
+    let advice = "a record needs `op`, `start` and `end`, and an event `process`, `type` and `f`; \
+                  say which field is which, as in `--field op=kind --field start=sent`";
+    Unrecognised::new(problem, advice)
 }
 
 /// Explains a native history that was put into one array, or else was pretty-printed.
@@ -176,28 +178,27 @@ fn reformatted(is_array: bool) -> Unrecognised {
     Unrecognised::new(problem, format!("{advice}, as {command} does"))
 }
 
-fn run_file(fields: &Map<String, Value>) -> Option<Unrecognised> {
-    let (_, name) = RUN_FILES.iter().find(|(field, _)| fields.contains_key(*field))?;
+fn run_file(names: &[&str]) -> Option<Unrecognised> {
+    let (_, name) = RUN_FILES.iter().find(|(field, _)| names.contains(field))?;
     let advice = "give the folder of the run, or the history.jsonl in it";
     Some(Unrecognised::new(format!("looks like the {name} of a run"), advice))
 }
 
 /// Explains an EDN map that is not an operation, such as the results of a Jepsen test.
-fn edn(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
-    let whole = &text.as_str()[at..];
+fn edn(text: &str, at: usize) -> Option<Unrecognised> {
+    let whole = &text[at..];
     let map = whole.strip_prefix(['[', '(']).map_or(whole, str::trim_start);
     if !map.starts_with('{') {
         return None;
     }
     let at = at + whole.len() - map.len();
-    match Reader::new(text.as_str(), at).value() {
+    match Reader::new(text, at).value() {
         Ok(Value::Object(map)) if map.contains_key("valid?") => {
             let advice = "give the folder that it is in, or the history.edn there";
             Some(Unrecognised::new("holds the results of a Jepsen test", advice))
         }
         Ok(Value::Object(map)) => {
-            let problem = RawEvent::from_map(map, 0).err()?;
-            Some(Unrecognised::damaged(text, SyntaxError::new(at, problem)))
+            Some(unknown_fields(&Vec::from_iter(map.keys().map(String::as_str))))
         }
         Ok(_) => None,
         Err(syntax_error) => Some(Unrecognised::damaged(text, syntax_error)),
@@ -206,33 +207,33 @@ fn edn(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
 
 /// Explains a text file. It may be a table that is not tab-separated, or a history preceded by
 /// other text.
-fn lines(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
-    let is_text = |line: &Line<'_>| line.at + line.text.len() > at && !line.text.trim().is_empty();
-    let searched: Vec<Line<'_>> = text.lines().filter(is_text).take(SEARCHED_LINES).collect();
+fn lines(text: &str) -> Option<Unrecognised> {
+    let searched = Vec::from_iter(text::lines(text).take(SEARCHED_LINES));
     for (position, line) in searched.iter().enumerate() {
         if let Some(found) = operation(text, line) {
             return Some(found);
         }
-        if position > 0 && Format::detect(&text.as_str().as_bytes()[line.at..]).is_some() {
-            let problem =
-                format!("has other text above its history, which begins on line {}", line.number);
+        if position > 0 && Format::detect(&text.as_bytes()[line.at..]).is_some() {
+            let problem = format!(
+                "has other text above its history, which begins on line {}",
+                number(text, line)
+            );
             return Some(Unrecognised::new(problem, "delete the lines above it"));
         }
     }
-    searched.iter().find_map(exported).or_else(|| searched.iter().find_map(untimed_table))
+    let titles = || searched.iter().find_map(|line| intervals::some_titles(line.text));
+    searched
+        .iter()
+        .find_map(|line| exported(text, line))
+        .or_else(|| Some(unknown_fields(&titles()?)))
 }
 
-/// Explains a table of operations in which no title names a start or an end.
-fn untimed_table(line: &Line<'_>) -> Option<Unrecognised> {
-    intervals::has_some_titles(line.text).then(|| {
-        let problem =
-            format!("is a table without a function, a start and an end (line {})", line.number);
-        Unrecognised::new(problem, "give it titles such as client,op,key,value,result,start,end")
-    })
+fn number(text: &str, line: &Line<'_>) -> u64 {
+    Place::START.after(&text.as_bytes()[..line.at]).line
 }
 
 /// Explains a damaged operation of `history.txt`, or one with other separators or quotes.
-fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
+fn operation(text: &str, line: &Line<'_>) -> Option<Unrecognised> {
     // A line that `txt` already recognises cannot be why the detection failed.
     if txt::looks_like(line.text) {
         return None;
@@ -245,18 +246,21 @@ fn operation(text: &Text<'_>, line: &Line<'_>) -> Option<Unrecognised> {
             _ => "quotes around its cells",
         };
         let advice = "save it with tabs between the cells and without quotes around them";
-        return Some(Unrecognised::new(format!("has {found} (line {})", line.number), advice));
+        return Some(Unrecognised::new(
+            format!("has {found} (line {})", number(text, line)),
+            advice,
+        ));
     }
     let has_keyword = line.text.contains("\t:") || line.text.contains(" :");
     if !(has_keyword && txt::begins_as_operation(line.text)) {
         return None;
     }
-    let syntax_error = txt::operation(line, line.text).err()?;
+    let syntax_error = txt::operation(line, line.text, false, &mut NameInterner::new()).err()?;
     Some(Unrecognised::damaged(text, syntax_error))
 }
 
 /// Explains a history of this project that was exported from a spreadsheet.
-fn exported(line: &Line<'_>) -> Option<Unrecognised> {
+fn exported(text: &str, line: &Line<'_>) -> Option<Unrecognised> {
     let cells: Vec<&str> =
         line.text.split([',', ';', '\t']).map(|cell| cell.trim_matches([' ', '"'])).collect();
     let is_titles = ["process", "type", "f"].iter().all(|title| cells.contains(title));
@@ -268,7 +272,7 @@ fn exported(line: &Line<'_>) -> Option<Unrecognised> {
         true => "has quotes around its lines and doubled ones in them",
         false => "is a table with an operation in each row",
     };
-    let problem = format!("{problem} (line {})", line.number);
+    let problem = format!("{problem} (line {})", number(text, line));
     let advice = format!("give the JSON that it was made from: {EXAMPLE}, then one object a line");
     Some(Unrecognised::new(problem, advice))
 }

@@ -2,7 +2,8 @@
 //!
 //! Judged as that workload, a correct history of such a test would be invalid. So it is refused by name.
 
-use crate::{Event, Kind, Process, value_text};
+use super::workload::{answers, arguments};
+use crate::{Operation, value_text};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -21,38 +22,33 @@ pub(super) fn by_name(workload: &str) -> Option<String> {
 
 /// Returns why a history is refused if its operations are those of such a test. `invoked` says whether a function
 /// occurs.
-pub(super) fn by_operations(events: &[Event], invoked: impl Fn(&str) -> bool) -> Option<String> {
+pub(super) fn by_operations(
+    operations: &[Operation],
+    invoked: impl Fn(&str) -> bool,
+) -> Option<String> {
     if invoked("inc") && invoked("read") {
         return Some(format!("the functions `inc` and `read` are those of {MONOTONIC}"));
     }
-    if invoked("add") && adds_rows(events) {
+    if invoked("add") && adds_rows(operations) {
         return Some(format!("each add returns the row that it inserted, as in {MONOTONIC}"));
     }
-    (invoked("write") && !invoked("cas") && reads_all_writes(events))
+    (invoked("write") && !invoked("cas") && reads_all_writes(operations))
         .then(|| format!("each read returns a list of the values written, as in {CAUSAL_REVERSE}"))
 }
 
-/// Returns the values of the client events with this type and function, except null.
-fn values<'a>(events: &'a [Event], kind: Kind, f: &'a str) -> impl Iterator<Item = &'a Value> {
-    let is_wanted = move |event: &&Event| {
-        event.kind == kind && event.f == f && event.process != Process::Nemesis
-    };
-    events.iter().filter(is_wanted).map(|event| &event.value).filter(|value| !value.is_null())
-}
-
 /// Returns whether adds have at most a number as their argument, and all return a row.
-fn adds_rows(events: &[Event]) -> bool {
+fn adds_rows(operations: &[Operation]) -> bool {
     let is_row = |value: &Value| value.is_array() || value.get("val").is_some();
-    let mut answers = values(events, Kind::Ok, "add");
-    answers.next().is_some_and(is_row)
-        && answers.all(is_row)
-        && values(events, Kind::Invoke, "add").all(Value::is_number)
+    let mut rows = answers(operations, "add").filter(|answer| !answer.is_null());
+    rows.next().is_some_and(is_row)
+        && rows.all(is_row)
+        && arguments(operations, "add").all(|it| it.is_number() || it.is_null())
 }
 
 /// Returns whether single values are written, and every read returns a list of such values.
-fn reads_all_writes(events: &[Event]) -> bool {
-    let reads = || values(events, Kind::Ok, "read");
-    let writes = || values(events, Kind::Invoke, "write");
+fn reads_all_writes(operations: &[Operation]) -> bool {
+    let reads = || answers(operations, "read").filter(|answer| !answer.is_null());
+    let writes = || arguments(operations, "write");
     if reads().next().is_none() || !reads().all(Value::is_array) || writes().any(Value::is_array) {
         return false;
     }

@@ -5,18 +5,11 @@
 //! for `bank`. If several workloads fit, the first in `WORKLOADS` is chosen. If no workload fits,
 //! the caller must name one.
 
-use super::{raw, unsupported};
+use super::{ForeignOptions, raw, unsupported};
 use crate::exact::is_exact_number;
-use crate::{Event, Kind, Process, value_text};
+use crate::{HistoryError, Name, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::{BTreeSet, HashSet};
-
-/// The reason why the workload cannot be determined.
-pub(super) struct UnclearWorkload {
-    /// The 0-based position of the event to blame. `None` if there are no client events.
-    pub(super) position: Option<usize>,
-    pub(super) problem: String,
-}
 
 /// Eventually consistent workloads, in which only the final reads must be up to date.
 pub(super) const EVENTUAL: [&str; 5] =
@@ -49,64 +42,160 @@ const WORKLOADS: [(&str, &[&str]); 19] = [
     ("watch", &["write", "watch"]),
 ];
 
-/// Infers the workload from the functions and the answers. `has_final_reads` says whether any reads
-/// are marked as final. If so, the workload allows the other reads to be stale.
-pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, UnclearWorkload> {
-    let invoked: BTreeSet<&str> = invocations(events).map(|event| &*event.f).collect();
-    if let Some(workload) = of_named_transactions(events, &invoked) {
-        return Ok(workload.to_owned());
+/// The functions of workloads that must be named.
+const OTHER_FUNCTIONS: [&str; 5] = ["grant", "renew", "revoke", "offer", "request"];
+
+/// Returns the workload that the options name, or else infers it. Gives the functions the names of that workload.
+///
+/// `has_final_reads` says whether any reads are marked as final. If so, the workload allows the other reads to be stale.
+pub(super) fn name(
+    operations: &mut [Operation],
+    lines: &[u64],
+    has_final_reads: bool,
+    options: &ForeignOptions,
+) -> Result<String, HistoryError> {
+    let line = lines.first().copied().unwrap_or(1);
+    if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
+        return Err(HistoryError::Workload { line, problem });
     }
-    if let Some(problem) = unsupported::by_operations(events, |f| invoked.contains(f)) {
-        let position = events.iter().position(|event| event.process != Process::Nemesis);
-        return Err(UnclearWorkload { position, problem });
+
+    spell_micro_operations(operations);
+    let name = match &options.workload {
+        Some(name) => name,
+        None => deduce(operations, lines, has_final_reads)?,
+    };
+    adopt_functions(operations, name);
+    Ok(name.to_owned())
+}
+
+/// Renames the micro-operations `read` and `write` to `r` and `w`, if the history begins with a transaction.
+fn spell_micro_operations(operations: &mut [Operation]) {
+    if !operations.first().is_some_and(|first| raw::is_transaction(&first.input)) {
+        return;
     }
-    let mut possible = Vec::new();
-    for (workload, functions) in WORKLOADS {
-        if invoked.iter().all(|f| functions.contains(f)) {
-            possible.push(workload);
+    let spell = |value: &mut Value| {
+        if !raw::is_transaction(value) {
+            return;
         }
+        for step in value.as_array_mut().into_iter().flatten() {
+            match step[FUNCTION].as_str() {
+                Some("read") => step[FUNCTION] = "r".into(),
+                Some("write") => step[FUNCTION] = "w".into(),
+                _ => {}
+            }
+        }
+    };
+    for operation in operations {
+        spell(&mut operation.input);
+        operation.answer_mut().map(spell);
     }
-    if !invoked.is_empty()
-        && let Some(workload) = first_fitting(&possible, events, &invoked, has_final_reads)
-    {
-        return Ok(workload.to_owned());
-    }
-    Err(unclear(events, &invoked, possible))
 }
 
-fn client_events(events: &[Event]) -> impl Iterator<Item = &Event> {
-    events.iter().filter(|event| event.process != Process::Nemesis)
+/// Renames functions that the workload knows under another name.
+fn adopt_functions(operations: &mut [Operation], workload: &str) {
+    let (aliases, own_name): (&[&str], Name) = match workload {
+        "append" => (&["read", "write", "append"], "txn".into()),
+        "set" => (&["write"], "add".into()),
+        _ => return,
+    };
+    let has_alias = |operation: &Operation| aliases.contains(&&*operation.f);
+    // Without micro-operations, these are not transactions, and the workload must refuse them under their own names.
+    let is_plain =
+        |operation: &Operation| has_alias(operation) && !raw::is_transaction(&operation.input);
+    if own_name == "txn" && operations.iter().any(is_plain) {
+        return;
+    }
+    for operation in operations.iter_mut().filter(|operation| has_alias(operation)) {
+        operation.f = own_name.clone();
+    }
 }
 
-fn invocations(events: &[Event]) -> impl Iterator<Item = &Event> {
-    client_events(events).filter(|event| event.kind == Kind::Invoke)
+/// Infers the workload from the functions and the answers.
+fn deduce(
+    operations: &[Operation],
+    lines: &[u64],
+    has_final_reads: bool,
+) -> Result<&'static str, HistoryError> {
+    let unclear =
+        |problem| HistoryError::Workload { line: lines.first().copied().unwrap_or(1), problem };
+    let is_known = |f: &str| {
+        OTHER_FUNCTIONS.contains(&f)
+            || WORKLOADS.iter().any(|(_, functions)| functions.contains(&f))
+    };
+    let mut invoked = BTreeSet::new();
+    for operation in operations {
+        invoked.insert(&*operation.f);
+    }
+
+    if invoked.is_empty() {
+        return Err(unclear("no client invokes anything".to_owned()));
+    }
+    if let Some(workload) = of_named_transactions(operations, &invoked) {
+        return Ok(workload);
+    }
+    if let Some(problem) = unsupported::by_operations(operations, |f| invoked.contains(f)) {
+        return Err(unclear(problem));
+    }
+    if let Some(function) = invoked.iter().find(|f| !is_known(f)) {
+        let position = operations.iter().position(|operation| operation.f == *function);
+        let line = lines[position.unwrap_or_default()];
+        return Err(HistoryError::Function { line, function: (*function).to_owned() });
+    }
+
+    let has_all = |functions: &[&str]| invoked.iter().all(|f| functions.contains(f));
+    let possible = WORKLOADS.iter().filter(|(_, functions)| has_all(functions));
+    let mut possible = Vec::from_iter(possible.map(|(workload, _)| *workload));
+    // `WORKLOADS` lists kafka twice, with different functions.
+    possible.dedup();
+    first_fitting(&possible, operations, &invoked, has_final_reads).ok_or_else(|| {
+        let names = Vec::from_iter(invoked.iter().map(|f| format!("`{f}`"))).join(", ");
+        let candidates =
+            if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };
+        unclear(format!(
+            "the functions are {names}, which fit several workloads or none{candidates}"
+        ))
+    })
+}
+
+pub(super) fn arguments<'a>(
+    operations: &'a [Operation],
+    f: &'a str,
+) -> impl Iterator<Item = &'a Value> {
+    operations.iter().filter(move |operation| operation.f == f).map(|operation| &operation.input)
+}
+
+pub(super) fn answers<'a>(
+    operations: &'a [Operation],
+    f: &'a str,
+) -> impl Iterator<Item = &'a Value> {
+    operations.iter().filter_map(move |operation| match &operation.outcome {
+        Outcome::Ok { value, .. } if operation.f == f => Some(value),
+        _ => None,
+    })
 }
 
 /// Returns the first of the `possible` workloads that fits the `invoked` functions, their arguments and their answers.
 fn first_fitting(
     possible: &[&'static str],
-    events: &[Event],
+    operations: &[Operation],
     invoked: &BTreeSet<&str>,
     has_final_reads: bool,
 ) -> Option<&'static str> {
-    let reads = || client_events(events).filter(|event| event.f == "read");
-    let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
+    let has = |f| invoked.contains(f);
     // Go by the most common answer type. An answer of another type is a violation, and must reach
     // the checker.
-    let lists = answers().filter(|value| value.is_array()).count();
-    let numbers = answers().filter(|value| is_number(value)).count();
+    let reads = if has("add") || has("remove") || has("contains") { operations } else { &[] };
+    let lists = answers(reads, "read").filter(|value| value.is_array()).count();
+    let numbers = answers(reads, "read").filter(|value| is_number(value)).count();
     // If every read failed, the verdict is unknown for sets and counters alike.
-    let every_read_failed = reads().next().is_some() && answers().next().is_none();
+    let every_read_failed = has("read") && answers(reads, "read").next().is_none();
     let is_set = lists > numbers || every_read_failed;
 
     let has_step = |f: &str| {
-        let transactions = invocations(events).filter_map(|event| event.value.as_array());
+        let transactions = operations.iter().filter_map(|operation| operation.input.as_array());
         transactions.flatten().any(|step| step[FUNCTION] == f)
     };
-    let all_arguments = |f: &str, fits: fn(&Value) -> bool| {
-        invocations(events).filter(|event| event.f == f).all(|event| fits(&event.value))
-    };
-    let has = |f| invoked.contains(f);
+    let all_arguments = |f: &str, fits: fn(&Value) -> bool| arguments(operations, f).all(fits);
 
     let fits = |workload: &str| match workload {
         "register" => has("write") || has("cas"),
@@ -132,9 +221,11 @@ fn first_fitting(
 
 /// Returns the workload of transactions that are named after what they do, as in Jepsen's long-fork test. Returns
 /// `None` unless every argument is a list of micro-operations.
-fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&'static str> {
-    let is_invocation = |event: &&Event| event.kind == Kind::Invoke;
-    let arguments = || events.iter().filter(is_invocation).map(|event| &event.value);
+fn of_named_transactions(
+    operations: &[Operation],
+    invoked: &BTreeSet<&str>,
+) -> Option<&'static str> {
+    let arguments = || operations.iter().map(|operation| &operation.input);
     let is_named = invoked.iter().any(|f| *f != "txn")
         && invoked.iter().all(|f| matches!(*f, "txn" | "read" | "write" | "append"));
     if !is_named || !arguments().all(raw::is_transaction) {
@@ -169,36 +260,4 @@ fn has_only_reads(transaction: &Value) -> bool {
 
 fn is_number(value: &Value) -> bool {
     value.is_number() || value.as_object().is_some_and(is_exact_number)
-}
-
-/// Explains why the invoked functions do not determine the workload. `possible` are the
-/// workloads that support all of them.
-fn unclear(events: &[Event], invoked: &BTreeSet<&str>, mut possible: Vec<&str>) -> UnclearWorkload {
-    let position = events.iter().position(|event| event.process != Process::Nemesis);
-    if invoked.is_empty() {
-        return UnclearWorkload { position, problem: "no client invokes anything".to_owned() };
-    }
-    let is_known = |f: &str| WORKLOADS.iter().any(|(_, functions)| functions.contains(&f));
-    if let Some(strange) = invoked.iter().find(|f| !is_known(f)) {
-        let problem = format!("no workload has the function `{strange}`");
-        return UnclearWorkload { position, problem };
-    }
-    // `WORKLOADS` lists kafka twice, with different functions.
-    possible.dedup();
-    let candidates =
-        if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };
-    let names = listed(invoked);
-    let problem =
-        format!("the functions are {names}, which fit several workloads or none{candidates}");
-    UnclearWorkload { position, problem }
-}
-
-/// Lists the first few functions, each in backticks.
-fn listed(invoked: &BTreeSet<&str>) -> String {
-    const SHOWN: usize = 8;
-    let mut names: Vec<String> = invoked.iter().take(SHOWN).map(|f| format!("`{f}`")).collect();
-    if invoked.len() > names.len() {
-        names.push("…".to_owned());
-    }
-    names.join(", ")
 }

@@ -43,6 +43,13 @@ pub fn execute(args: &CheckArgs, model: Option<&'static ExternalModel>) -> Resul
     }
     match (&args.paths[..], &args.certificate) {
         ([path], _) => check_single(path, args, model),
+        (paths, _) if args.join => match paths.iter().find(|path| path.is_dir()) {
+            Some(folder) => Err(Failure::usage(format!(
+                "`--join` is for files, and {} is a folder",
+                folder.display()
+            ))),
+            None => check_single(&paths[0], args, model),
+        },
         (paths, Some(_)) => Err(Failure::usage(format!(
             "`--certificate` is for one history, and {} were named",
             paths.len()
@@ -68,6 +75,7 @@ fn check_options(args: &CheckArgs) -> CheckOptions {
     CheckOptions {
         certify: args.certificate.is_some(),
         prove: args.prove,
+        joined: if args.join { args.paths[1..].to_vec() } else { Vec::new() },
         ..args.history.options()
     }
 }
@@ -136,7 +144,13 @@ fn check_several(
         endings.push(ending);
         worst = terminal::print(&text, worst.worse(exit));
     }
-    if args.output.json { worst } else { terminal::print(&files::totals(&endings, &style), worst) }
+    if args.output.json {
+        return worst;
+    }
+    // A native history is whole, and so is a run.
+    let may_be_part = |path: &PathBuf| path.is_file() && !judging::is_native(path);
+    let may_be_parts = endings.len() > 1 && paths.iter().all(may_be_part);
+    terminal::print(&files::totals(&endings, may_be_parts, &style), worst)
 }
 
 /// Returns the verdict document as one line of JSON. Serializing it cannot fail.
@@ -164,8 +178,8 @@ fn judge(
     };
     let bug = judged.recorded.plan.as_ref().and_then(|plan| plan.bug.as_deref());
     context.workload = summary::subject(&judged.recorded.history.header.workload, bug);
-    // `harness report` must read the input again, which a pipe does not allow.
-    let can_be_reread = path.is_file() || path.is_dir();
+    // `harness report` must read the input again, which a pipe does not allow. It takes only one file.
+    let can_be_reread = (path.is_file() || path.is_dir()) && options.joined.is_empty();
     context.report_arguments = can_be_reread
         .then(|| report_arguments(&path, &args.history) + &judging::model_flag(&judged.document));
     Ok((judged, context))
@@ -178,10 +192,13 @@ fn report_arguments(path: &Path, args: &HistoryArgs) -> String {
         args.format.0.map(|format| format!("--format={}", format.name())),
         args.initial.as_ref().map(|value| format!("--initial={}", history::value_text(value))),
         args.consistency.as_ref().map(|level| format!("--consistency={level}")),
+        args.absent.as_ref().map(|word| format!("--absent={}", history::value_text(word))),
         args.independent.then(|| "--independent".to_owned()),
         args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
     ];
-    let flags = words.iter().flatten().map(|word| format!(" {}", history::shell_word(word)));
+    let fields = args.fields.iter().map(|field| format!("--field={field}"));
+    let words = words.into_iter().flatten().chain(fields);
+    let flags = words.map(|word| format!(" {}", history::shell_word(&word)));
     records::values::text::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
 }
 

@@ -6,171 +6,246 @@
 //! 1,read,a,,3,15,30
 //! ```
 //!
-//! `record` knows the names of the fields, and fills records from JSON. `table` fills them from CSV. `clock` converts
-//! their times, `call` works out what each operation did, and `clients` gives each one a sequential process.
-//! `doubts` refuses reads that only look wrong.
+//! `record` sorts the fields of JSON, or of a `table`, by their meanings. `call` turns each record into an operation,
+//! with the help of `status` and `timing`. The rest needs all operations: `unknown` refuses fields that may matter,
+//! `answers` settles what the answers mean, and `clients` gives each operation a sequential process.
 
+mod answers;
 mod call;
 mod clients;
-mod clock;
-mod doubts;
 mod record;
+mod status;
 mod table;
+mod timing;
+mod unknown;
 
-use super::text::Text;
-use super::{ForeignOptions, Format, assemble, elle};
-use crate::{Event, Header, History, HistoryError, Kind, Nanos, Order, Process};
-use call::Call;
-use record::{Field, Record};
-use serde_json::Value;
-use std::collections::BTreeSet;
+use super::scalar::listed;
+use super::source::Source;
+use super::text::Place;
+use super::{ForeignOptions, Format, assemble, json, workload};
+use crate::pairing::Pairing;
+use crate::{Header, History, HistoryError, Nanos, Operation, Order, Outcome};
+use answers::Refusal;
+use call::{Call, Interpreter, Notes};
+use clients::Clients;
+use record::{Record, Titles};
+use std::collections::HashMap;
+use timing::{Interval, Scale};
+use unknown::{Gaps, UnknownFields};
 
-pub(super) use record::is_record;
-pub(super) use table::{has_some_titles, is_table};
+pub(super) use record::are_of_record;
+pub(super) use table::{is_table, some_titles};
 
-/// Reads a text of the format [`Format::Csv`] or [`Format::Records`].
-pub(super) fn read(text: &Text<'_>, options: &ForeignOptions) -> Result<History, HistoryError> {
-    if options.independent {
-        let problem = "this file has a record for each operation, so its keys belong in a field \
-                       `key`; leave out --independent";
-        return Err(refuse(1, problem));
-    }
-
-    let mut warnings = Vec::new();
-    let calls = calls(text, options, &mut warnings)?;
-    let (mut events, lines) = events(calls);
-
-    let workload = assemble::name_workload(&mut events, options, &lines)?;
-    let mut header = Header::new(workload);
-    let starts_as_empty_text = header.workload == "porcupine-kv";
-    header.initial = match &options.initial {
-        Some(initial) => initial.clone(),
-        None if starts_as_empty_text => Value::from(""),
-        None => Value::Null,
-    };
-    if !options.has_model() {
-        unify_absent_values(&mut events, &header.initial, options.format);
-    }
-
-    let mut history = super::pair(header, events, Order::Time, &lines)?;
-    history.warnings = warnings;
-    history.workload_assumed = options.workload.is_none();
-    history.initial_assumed = options.initial.is_none() && !starts_as_empty_text;
-    Ok(history)
+/// The records of a history so far. The vectors have an item for each record.
+pub(super) struct Records<'a> {
+    options: &'a ForeignOptions,
+    history: History,
+    lines: Vec<u64>,
+    intervals: Vec<Interval>,
+    notes: Vec<Notes>,
+    spellings: HashMap<usize, Box<str>>,
+    clients: Clients,
+    unknown: UnknownFields,
+    /// The fields of an object around the records.
+    skipped: Vec<String>,
+    has_table: bool,
 }
 
-/// Returns the line of the record that has the event with this index.
-pub(super) fn line_of_event(text: &Text<'_>, format: Format, index: u64) -> Option<u64> {
-    let calls = calls(text, &ForeignOptions::new(format), &mut Vec::new()).ok()?;
-    events(calls).1.get(index as usize).copied()
-}
-
-fn refuse(line: u64, problem: impl Into<String>) -> HistoryError {
-    HistoryError::Event { line, column: 1, problem: problem.into() }
-}
-
-/// Returns the operations in the order of their starts, each with its process.
-fn calls(
-    text: &Text<'_>,
-    options: &ForeignOptions,
-    warnings: &mut Vec<String>,
-) -> Result<Vec<Call>, HistoryError> {
-    let mut ignored = BTreeSet::new();
-    let records = match options.format {
-        Format::Csv => table::read(text, &mut ignored)?,
-        _ => elle::objects(text, &mut |map, line| Record::from_json(map, line, &mut ignored))?,
-    };
-    if !ignored.is_empty() {
-        let names = Vec::from_iter(ignored.iter().take(8).map(|name| format!("`{name}`")));
-        warnings.push(format!(
-            "these fields are ignored: {}; rename any that holds the key or the outcome",
-            names.join(", ")
-        ));
-    }
-
-    let lacks_outputs = records.iter().all(|record| record.get(Field::Output).is_none());
-    let times = clock::convert(&records)?;
-    let mut calls = call::interpret(records, &times, options, warnings)?;
-    if lacks_outputs && !ignored.is_empty() {
-        doubts::refuse_empty_reads(&calls)?;
-    }
-    if options.format == Format::Csv {
-        doubts::refuse_reformatted_numbers(&calls)?;
-        doubts::refuse_stray_spaces(&calls)?;
-    }
-
-    calls.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
-    clients::assign(&mut calls, warnings)?;
-    Ok(calls)
-}
-
-/// Returns the events in the order of their times, and the line of each.
-fn events(calls: Vec<Call>) -> (Vec<Event>, Vec<u64>) {
-    let mut events = Vec::with_capacity(2 * calls.len());
-    for call in calls {
-        let invocation = Event {
-            index: 0,
-            time: Nanos(call.start),
-            process: Process::Client(call.process),
-            kind: Kind::Invoke,
-            f: call.f,
-            key: call.key,
-            value: call.input,
-            node: None,
-            error: None,
-        };
-        let completion = call.end.map(|end| {
-            let mut completion = invocation.clone();
-            completion.time = Nanos(end);
-            completion.kind = call.kind;
-            completion.error = call.error;
-            if call.kind == Kind::Ok {
-                completion.value = call.answer;
-            }
-            (completion, call.line)
-        });
-        events.push((invocation, call.line));
-        events.extend(completion);
-    }
-
-    // The sort is stable, so the events of a process keep their order at equal times.
-    events.sort_by_key(|(event, _)| event.time);
-    for (index, (event, _)) in (0..).zip(&mut events) {
-        event.index = index;
-    }
-    events.into_iter().unzip()
-}
-
-/// Gives an absent value one spelling. Go returns `""` for a missing key or an empty queue, and an empty cell
-/// may mean `""` or null.
-fn unify_absent_values(events: &mut [Event], initial: &Value, format: Format) {
-    let empty = Value::from("");
-    let stores = |value: &Value| {
-        events.iter().filter(|event| event.kind == Kind::Invoke).any(|event| match &*event.f {
-            "write" | "enqueue" => event.value == *value,
-            "cas" => event.value[1] == *value,
-            "delete" => value.is_null(),
-            _ => false,
-        })
-    };
-
-    // One spelling replaces the other only if no operation stores it as a real value.
-    let (from, to) = if initial.is_null() && !stores(&empty) {
-        (empty, Value::Null)
-    } else if *initial == empty && format == Format::Csv && !stores(&Value::Null) {
-        (Value::Null, empty)
-    } else {
-        return;
-    };
-
-    for event in events {
-        let observed = match (&*event.f, event.kind) {
-            ("read" | "dequeue", Kind::Ok) => Some(&mut event.value),
-            ("cas", _) => event.value.get_mut(0),
-            _ => None,
-        };
-        if let Some(observed) = observed.filter(|observed| **observed == from) {
-            observed.clone_from(&to);
+impl<'a> Records<'a> {
+    pub(super) fn new(options: &'a ForeignOptions) -> Self {
+        Self {
+            options,
+            history: History::paired(Header::new(""), Order::Time, Pairing::new(Order::Time)),
+            lines: Vec::new(),
+            intervals: Vec::new(),
+            notes: Vec::new(),
+            spellings: HashMap::new(),
+            clients: Clients::default(),
+            unknown: UnknownFields::default(),
+            skipped: Vec::new(),
+            has_table: false,
         }
+    }
+
+    /// Adds the records of a file.
+    pub(super) fn read(
+        &mut self,
+        source: &mut Source<'_>,
+        format: Format,
+    ) -> Result<(), HistoryError> {
+        let options = self.options;
+        self.has_table |= format == Format::Csv;
+        let add = |place: Place, call| {
+            self.add(place.line, call);
+            Ok(())
+        };
+        if format == Format::Csv {
+            return source
+                .parse(&|block, progress| table::parse(block, progress, options), add)
+                .map(drop);
+        }
+
+        let parse = |block: &_, progress: &mut _| {
+            let mut interpreter = Interpreter::new(options);
+            json::parse(block, progress, &options.fields, |object| {
+                let mut record = Record::of_json(object, &mut interpreter.titles)?;
+                interpreter.call(&mut record)
+            })
+        };
+        let end = source.parse(&parse, add)?;
+        self.skipped.extend(end.skipped);
+        Ok(())
+    }
+
+    fn add(&mut self, line: u64, call: Call) {
+        let Call { mut operation, client, interval, notes, unknown, spelling } = call;
+        operation.process = self.clients.process(client);
+        for (name, value) in unknown {
+            self.unknown.add(name, value);
+        }
+        self.spellings.extend(spelling.map(|spelling| (self.lines.len(), spelling)));
+        self.history.operations.push(operation);
+        self.lines.push(line);
+        self.intervals.push(interval);
+        self.notes.push(notes);
+    }
+
+    /// Returns the history, and the line of each operation.
+    pub(super) fn finish(mut self, last_line: u64) -> Result<(History, Vec<u64>), HistoryError> {
+        if self.lines.is_empty() {
+            return Err(Place { line: last_line, column: 1 }.refuse("there is no operation"));
+        }
+        self.settle_records().map_err(|refusal| self.refuse(refusal))?;
+
+        let operations = &mut self.history.operations;
+        let is_final = |it: &Operation| it.input == assemble::FINAL && it.f == "read";
+        let has_final_reads = operations.iter().any(is_final);
+        let name = workload::name(operations, &self.lines, has_final_reads, self.options)?;
+        let is_porcupine = name == "porcupine-kv";
+        self.options.set_header(&mut self.history, name, is_porcupine);
+        if !self.options.has_model() {
+            self.settle_answers().map_err(|refusal| self.refuse(refusal))?;
+        }
+
+        self.clients.sort(&mut self.history.operations, &mut self.lines);
+        let assigned = self.clients.assign(&mut self.history, self.options.needs_sessions);
+        assigned.map_err(|refusal| self.refuse(refusal))?;
+        clients::number_events(&mut self.history.operations);
+        Ok((self.history, self.lines))
+    }
+
+    fn refuse(&self, (position, mut problem): Refusal) -> HistoryError {
+        let line = self.lines[position];
+        // Most programs write an array of JSON on one line.
+        let on_line = |lines: &[u64]| lines.iter().filter(|other| **other == line).count();
+        if on_line(&self.lines) > 1 {
+            problem = format!("record {}: {problem}", on_line(&self.lines[..=position]));
+        }
+        Place { line, column: 1 }.refuse(problem)
+    }
+
+    /// Gives each operation its outcome and its times. Fails if the file lacks something that every workload needs.
+    fn settle_records(&mut self) -> Result<(), Refusal> {
+        let History { operations, warnings, .. } = &mut self.history;
+        let unknown = self.unknown.names();
+        if self.intervals.iter().all(|interval| interval.end.is_none()) {
+            let found = if unknown.is_empty() { "none".to_owned() } else { listed(&unknown) };
+            let problem = "no operation has an end; name its field with `--field end=NAME`";
+            return Err((0, format!("{problem} (unknown fields: {found})")));
+        }
+
+        let given = Vec::from_iter(self.options.initial.iter().chain(&self.options.absent));
+        let words = answers::settle_words(operations, &self.notes, &given);
+        if words > 0 {
+            warnings.push(format!(
+                "{words} of the answers look like `timeout` or `pending`, and count as unknown \
+                 outcomes; give the `status` ok to those that are real answers"
+            ));
+        }
+        let errors = self.notes.iter().filter(|notes| notes.has_unclear_error).count();
+        if errors > 0 {
+            warnings.push(format!(
+                "{errors} of the operations ended with an error, and may have taken effect; give \
+                 the outcome `fail` to those that certainly did not"
+            ));
+        }
+
+        self.check_fields()?;
+        self.set_times()
+    }
+
+    /// Fails if a key is missing, or if an unknown field may hold what is missing.
+    fn check_fields(&mut self) -> Result<(), Refusal> {
+        let operations = &self.history.operations;
+        let is_access =
+            |it: &Operation| matches!(it.f.as_str(), "read" | "write" | "cas" | "delete");
+        if let Some(position) = operations.iter().position(|it| it.key.is_none() && is_access(it))
+            && operations.iter().any(|it| it.key.is_some() && is_access(it))
+        {
+            return Err((
+                position,
+                "this operation has no key, and others have one; fill it in".into(),
+            ));
+        }
+
+        let mut ignored = self.unknown.names();
+        ignored.extend(self.skipped.iter().map(String::as_str));
+        if ignored.is_empty() {
+            return Ok(());
+        }
+        let mut answers = operations.iter().filter_map(answers::observed).peekable();
+        let gaps = Gaps {
+            key: operations.iter().all(|operation| operation.key.is_none()),
+            outcome: !self.notes.iter().any(|notes| notes.has_outcome_field),
+            answers: answers.peek().is_some() && answers.all(status::is_zero),
+            arguments: self.options.has_model(),
+        };
+        self.unknown.check(operations.len(), &gaps).map_err(|problem| (0, problem))?;
+        let warning = format!("these fields are ignored: {}", listed(&ignored));
+        self.history.warnings.push(warning);
+        Ok(())
+    }
+
+    fn set_times(&mut self) -> Result<(), Refusal> {
+        let intervals = std::mem::take(&mut self.intervals);
+        let scale =
+            Scale::of(&intervals, self.has_table).map_err(|(at, problem)| (at, problem.into()))?;
+        for (position, (operation, interval)) in
+            self.history.operations.iter_mut().zip(intervals).enumerate()
+        {
+            if operation.f == "grant" && !scale.has_unit {
+                let problem =
+                    "a lease needs the unit of the times; name it, as in `start_ms` and `end_ms`";
+                return Err((position, problem.into()));
+            }
+            let (start, end) = scale.nanos(&interval);
+            operation.start = start;
+            operation.invoked = Nanos(start);
+            match &mut operation.outcome {
+                Outcome::Ok { time, .. } | Outcome::Fail { time, .. } => {
+                    *time = Nanos(end.unwrap_or(start));
+                    operation.end = end;
+                }
+                Outcome::Info { time, .. } => *time = end.map(Nanos),
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the answers the form that the workload expects.
+    fn settle_answers(&mut self) -> Result<(), Refusal> {
+        let History { operations, header, absent_assumed, .. } = &mut self.history;
+        answers::settle_updates(operations, &self.notes, &header.workload)?;
+        if header.workload != "lock" {
+            let titles = &mut Titles::new(&self.options.fields);
+            answers::refuse_unclear_objects(operations, &self.notes, titles)?;
+        }
+        if self.has_table && !header.workload.ends_with("counter") {
+            answers::refuse_merged_values(operations, &self.spellings)?;
+            answers::refuse_reformatted_values(operations)?;
+        }
+        answers::unify_absent_values(operations, &header.initial, self.has_table);
+        *absent_assumed = self.options.absent.is_none();
+        Ok(())
     }
 }

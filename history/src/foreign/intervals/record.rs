@@ -1,133 +1,124 @@
-//! The fields of a record, and the names under which people write them.
+//! One operation as it was written, with its fields sorted by their meanings.
+//!
+//! An argument or an answer may be an *envelope*: an object whose fields belong to the record, as `Input` and `Output`
+//! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields have a meaning.
 
-use crate::foreign::scalar::shortened;
+use super::status::Status;
+use crate::Name;
+use crate::foreign::fields::{Field, FieldName, Title, folded};
+use crate::foreign::json::{self, Object};
+use crate::foreign::scalar::{listed, shortened};
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
 
-/// What a field means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Field {
-    Client,
-    Function,
-    Key,
-    /// The argument, or the answer if the function has no argument.
-    Value,
-    Input,
-    Expected,
-    New,
-    Output,
-    Found,
-    Swapped,
-    Start,
-    End,
-    /// The outcome, or the function if no other field has it.
-    Type,
-    Outcome,
-    Error,
-    TimedOut,
-}
-
-const FIELDS: usize = Field::TimedOut as usize + 1;
-
-/// Returns a name or a word without its case and punctuation, so that `ClientId` equals `client_id`.
-pub(super) fn folded(name: &str) -> String {
-    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-}
-
-/// The meaning of a name.
-#[derive(Clone, Copy)]
-pub(super) struct Title {
-    pub(super) field: Field,
-    /// The nanoseconds in one unit of a time, if the name has a unit, as `start_ms` does.
-    unit: Option<i128>,
-}
-
-impl Title {
-    pub(super) fn parse(name: &str) -> Option<Self> {
-        let name = folded(name);
-        let field = match &*name {
-            "process" | "processid" | "client" | "clientid" | "thread" | "threadid" | "worker"
-            | "workerid" => Field::Client,
-            "f" | "op" | "operation" | "function" | "optype" | "method" | "action" | "command" => {
-                Field::Function
-            }
-            "key" | "k" | "register" => Field::Key,
-            "value" | "val" | "v" => Field::Value,
-            "input" | "arg" | "args" | "argument" | "arg1" => Field::Input,
-            "expected" | "expect" | "old" | "oldvalue" | "from" => Field::Expected,
-            "new" | "newvalue" | "to" | "arg2" => Field::New,
-            "output" | "result" | "response" | "returnvalue" => Field::Output,
-            "found" | "exists" => Field::Found,
-            "swapped" => Field::Swapped,
-            "type" => Field::Type,
-            "outcome" | "status" | "ok" | "success" => Field::Outcome,
-            "error" | "err" | "exception" => Field::Error,
-            "unknown" | "timedout" | "timeout" => Field::TimedOut,
-            _ => return Self::of_time(&name),
-        };
-        Some(Self { field, unit: None })
-    }
-
-    /// Parses a folded name such as `start`, `returntime` or `endedatms`.
-    fn of_time(name: &str) -> Option<Self> {
-        const STARTS: [&str; 7] =
-            ["started", "start", "called", "call", "invoked", "invoke", "begin"];
-        const ENDS: [&str; 8] =
-            ["ended", "end", "returned", "return", "completed", "complete", "finished", "finish"];
-        let after = |words: &[&str]| words.iter().find_map(|word| name.strip_prefix(word));
-        let (field, rest) = match after(&STARTS) {
-            Some(rest) => (Field::Start, rest),
-            None => (Field::End, after(&ENDS)?),
-        };
-        let fillers = ["timestamp", "time", "ts", "at"];
-        let unit = match fillers.iter().find_map(|word| rest.strip_prefix(word)).unwrap_or(rest) {
-            "" => None,
-            "ns" | "nanos" => Some(1),
-            "us" | "µs" | "micros" => Some(1_000),
-            "ms" | "millis" => Some(1_000_000),
-            "s" | "sec" | "secs" | "seconds" => Some(1_000_000_000),
-            _ => return None,
-        };
-        Some(Self { field, unit })
-    }
-}
-
-/// Returns whether these fields are those of an operation with a start or an end.
-pub(super) fn are_of_record(fields: &[Field]) -> bool {
-    let has = |wanted: &[Field]| fields.iter().any(|field| wanted.contains(field));
+/// Returns whether these names are those of an operation with a start or an end.
+pub(in crate::foreign) fn are_of_record<'a>(
+    names: impl Iterator<Item = &'a str>,
+    fields: &[FieldName],
+) -> bool {
+    let titles = Vec::from_iter(names.filter_map(|name| Title::parse(fields, name)));
+    let has = |wanted: &[Field]| titles.iter().any(|title| wanted.contains(&title.field));
     has(&[Field::Start, Field::End]) && has(&[Field::Function, Field::Input, Field::Type])
 }
 
-/// Returns whether a JSON object is a whole operation, and not an event or a header.
-pub(in crate::foreign) fn is_record(object: &Map<String, Value>) -> bool {
-    let is_event = object.get("type").is_some_and(|kind| kind == "invoke")
-        || ["type", "process", "time"].iter().all(|name| object.contains_key(*name));
-    let fields = Vec::from_iter(object.keys().filter_map(|name| Some(Title::parse(name)?.field)));
-    !is_event && !object.contains_key("history") && are_of_record(&fields)
+/// Remembers what the first few distinct words of a file mean, because they repeat in each record.
+pub(super) struct Memo<T>(Vec<(Box<str>, T)>);
+
+impl<T: Clone> Memo<T> {
+    const SIZE: usize = 64;
+
+    pub(super) fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(super) fn get(&mut self, word: &str, meaning: impl FnOnce() -> T) -> T {
+        if let Some((_, known)) = self.0.iter().find(|(known, _)| **known == *word) {
+            return known.clone();
+        }
+        let meaning = meaning();
+        if self.0.len() < Self::SIZE {
+            self.0.push((word.into(), meaning.clone()));
+        }
+        meaning
+    }
+}
+
+/// Looks up the meanings of names.
+pub(super) struct Titles<'a> {
+    fields: &'a [FieldName],
+    known: Memo<Option<Title>>,
+}
+
+impl<'a> Titles<'a> {
+    pub(super) fn new(fields: &'a [FieldName]) -> Self {
+        Self { fields, known: Memo::new() }
+    }
+
+    fn get(&mut self, name: &str) -> Option<Title> {
+        self.known.get(name, || Title::parse(self.fields, name))
+    }
+
+    pub(super) fn field(&mut self, name: &str) -> Option<Field> {
+        self.get(name).map(|title| title.field)
+    }
+
+    fn in_input(&mut self, name: &str) -> Option<Field> {
+        match self.field(name)? {
+            Field::Type => Some(Field::Function),
+            Field::Value => Some(Field::Input),
+            Field::Start | Field::End | Field::TimedOut => None,
+            other => Some(other),
+        }
+    }
+
+    /// In an answer, `Ok` says whether a compare-and-set took effect.
+    fn in_output(&mut self, name: &str) -> Option<Field> {
+        match self.field(name)? {
+            Field::Value => Some(Field::Output),
+            Field::Outcome if name.eq_ignore_ascii_case("ok") => Some(Field::Swapped),
+            Field::Start | Field::End | Field::Function => None,
+            other => Some(other),
+        }
+    }
+
+    /// Returns whether an answer is an envelope, although the function is beside it.
+    pub(super) fn is_envelope(&mut self, answer: &Value) -> bool {
+        let has_meaning = |(name, value): (&String, &Value)| match self.in_output(name) {
+            Some(Field::Outcome) => {
+                value.as_str().is_none_or(|word| Status::of_word(word).is_some())
+            }
+            Some(Field::Expected | Field::New) | None => false,
+            Some(_) => true,
+        };
+        answer.as_object().is_some_and(|fields| fields.iter().all(has_meaning))
+    }
 }
 
 /// One operation as it was written. A field that is missing differs from one that is null.
+#[derive(Default)]
 pub(super) struct Record {
-    pub(super) line: u64,
-    values: [Option<Value>; FIELDS],
+    values: [Option<Value>; Field::Ignored as usize],
     pub(super) start_unit: Option<i128>,
     pub(super) end_unit: Option<i128>,
+    /// The fields whose names mean nothing.
+    pub(super) unknown: Vec<(Name, Value)>,
+    /// How a table spells the written value, if that is not how JSON does.
+    pub(super) spelling: Option<Box<str>>,
 }
 
 impl Record {
-    pub(super) fn new(line: u64) -> Self {
-        Self { line, values: Default::default(), start_unit: None, end_unit: None }
-    }
-
-    /// Converts an object. Adds the names that mean nothing to `ignored`.
-    pub(super) fn from_json(
-        object: Map<String, Value>,
-        line: u64,
-        ignored: &mut BTreeSet<String>,
-    ) -> Result<Self, String> {
-        let mut record = Self::new(line);
-        record.set_all(object, Title::parse, ignored)?;
-        record.unpack(ignored)?;
+    pub(super) fn of_json(object: Object<'_>, titles: &mut Titles<'_>) -> Result<Self, String> {
+        let mut record = Self::default();
+        for (name, text) in object.0 {
+            let title = titles.get(&name);
+            let is_time = title.is_some_and(|it| matches!(it.field, Field::Start | Field::End));
+            let value = match json::plain_string(text) {
+                Some(string) => string.into(),
+                // The clock parses the digits of a decimal itself.
+                None if is_time && text.contains('.') && !text.contains(['e', 'E']) => text.into(),
+                None => json::value(text)?,
+            };
+            record.set(title, &name, value)?;
+        }
         Ok(record)
     }
 
@@ -139,79 +130,143 @@ impl Record {
         self.values[field as usize].take()
     }
 
-    /// Sets the field that the file calls `name`. Fails if another name has set it.
-    pub(super) fn set(&mut self, title: Title, name: &str, value: Value) -> Result<(), String> {
-        match title.field {
-            Field::Start => self.start_unit = title.unit,
-            Field::End => self.end_unit = title.unit,
+    /// Sets the field that the file calls `name`. Fails if another name has set it to something else.
+    pub(super) fn set(
+        &mut self,
+        title: Option<Title>,
+        name: &str,
+        value: Value,
+    ) -> Result<(), String> {
+        let Some(Title { field, unit }) = title else {
+            self.unknown.push((name.into(), value));
+            return Ok(());
+        };
+        match field {
+            Field::Ignored => return Ok(()),
+            Field::Start => self.start_unit = unit,
+            Field::End => self.end_unit = unit,
             _ => {}
         }
-        match self.values[title.field as usize].replace(value) {
-            None => Ok(()),
-            Some(_) => Err(format!(
-                "`{}` means the same as another field; remove or rename one of them",
-                shortened(name)
-            )),
+        let slot = &mut self.values[field as usize];
+        if slot.as_ref().is_some_and(|earlier| *earlier != value) {
+            let name = shortened(name);
+            return Err(format!(
+                "`{name}` means the same as another field; pass `--field MEANING={name}` or \
+                 `--field ignore={name}`"
+            ));
         }
-    }
-
-    fn set_all(
-        &mut self,
-        object: Map<String, Value>,
-        parse: fn(&str) -> Option<Title>,
-        ignored: &mut BTreeSet<String>,
-    ) -> Result<(), String> {
-        for (name, value) in object {
-            match parse(&name) {
-                Some(title) => self.set(title, &name, value)?,
-                None => _ = ignored.insert(shortened(&name).to_owned()),
-            }
-        }
+        *slot = Some(value);
         Ok(())
     }
 
-    /// Finds the function if no field has it: in `type`, or within the input, as in Porcupine's `Operation`.
-    pub(super) fn unpack(&mut self, ignored: &mut BTreeSet<String>) -> Result<(), String> {
-        if self.get(Field::Function).is_some() {
-            return Ok(());
-        }
-        let names_function = |name: &String| {
-            in_input(name).is_some_and(|title: Title| title.field == Field::Function)
+    /// Says that `what` is missing, and which flag names it.
+    pub(super) fn lacks(&self, what: &str, meaning: &str) -> String {
+        let unknown = Vec::from_iter(self.unknown.iter().map(|(name, _)| name));
+        let found = match unknown.is_empty() {
+            true => String::new(),
+            false => format!("; the unknown fields are {}", listed(&unknown)),
         };
-        let input = self.values[Field::Input as usize]
-            .take_if(|input| input.as_object().is_some_and(|it| it.keys().any(names_function)));
-        let Some(Value::Object(input)) = input else {
-            self.values[Field::Function as usize] = self.take(Field::Type);
-            return Ok(());
-        };
-
-        self.set_all(input, in_input, ignored)?;
-        let output = self.values[Field::Output as usize].take_if(|output| output.is_object());
-        match output {
-            Some(Value::Object(output)) => self.set_all(output, in_output, ignored),
-            _ => Ok(()),
-        }
+        format!(
+            "this operation needs {what}, in a field `{meaning}` or in one that `--field {meaning}=NAME` names{found}"
+        )
     }
-}
 
-/// Parses a name within Porcupine's `Input`.
-fn in_input(name: &str) -> Option<Title> {
-    let field = match Title::parse(name)?.field {
-        Field::Type => Field::Function,
-        Field::Value => Field::Input,
-        Field::Start | Field::End | Field::TimedOut => return None,
-        other => other,
-    };
-    Some(Title { field, unit: None })
-}
+    /// Takes the function out of the record: from its own field, from the input, or else from `type`. Also returns
+    /// whether it was in the input.
+    pub(super) fn take_function(&mut self, titles: &mut Titles<'_>) -> (Option<Value>, bool) {
+        if let Some(function) = self.take(Field::Function) {
+            return (Some(function), false);
+        }
+        if let Some(Value::Object(input)) = &mut self.values[Field::Input as usize]
+            && let Some(name) =
+                input.keys().find(|name| titles.in_input(name) == Some(Field::Function))
+        {
+            return (input.remove(&name.clone()), true);
+        }
+        (self.take(Field::Type), false)
+    }
 
-/// Parses a name within Porcupine's `Output`, where `Ok` says whether a compare-and-set took effect.
-fn in_output(name: &str) -> Option<Title> {
-    let field = match Title::parse(name)?.field {
-        Field::Value => Field::Output,
-        Field::Outcome if folded(name) == "ok" => Field::Swapped,
-        Field::Start | Field::End | Field::Key | Field::Function => return None,
-        other => other,
-    };
-    Some(Title { field, unit: None })
+    /// Moves the fields of the envelopes into the record, for a function whose argument and answer are single values.
+    /// Returns whether the answer was an envelope.
+    pub(super) fn open_envelopes(
+        &mut self,
+        titles: &mut Titles<'_>,
+        is_nested: bool,
+    ) -> Result<bool, String> {
+        let is_envelope = |input: &mut Value| {
+            let mut has_meaning = |name: &String| titles.in_input(name).is_some();
+            input.as_object().is_some_and(|fields| is_nested || fields.keys().all(&mut has_meaning))
+        };
+        if let Some(Value::Object(input)) = self.values[Field::Input as usize].take_if(is_envelope)
+        {
+            for (name, value) in input {
+                self.set(titles.in_input(&name).map(Title::from), &name, value)?;
+            }
+        }
+
+        let is_envelope = |it: &mut Value| it.is_object() && (is_nested || titles.is_envelope(it));
+        let Some(Value::Object(output)) = self.values[Field::Output as usize].take_if(is_envelope)
+        else {
+            return Ok(false);
+        };
+        let unknown_before = self.unknown.len();
+        let has_value = output.keys().any(|name| titles.in_output(name) == Some(Field::Output));
+        for (name, value) in output {
+            // A tag such as `value` or `read_ok` only says which variant of an answer this is.
+            let is_tag = |tag: &str| {
+                Status::of_word(tag).is_none()
+                    && (has_value || folded(tag).ends_with("ok") && !tag.starts_with("no"))
+            };
+            match titles.in_output(&name) {
+                Some(Field::Type) if value.as_str().is_some_and(is_tag) => {}
+                field => self.set(field.map(Title::from), &name, value)?,
+            }
+        }
+        // Go's `omitempty` leaves out a value that does not exist. It cannot be elsewhere if all fields are understood.
+        if self.unknown.len() == unknown_before && self.get(Field::Value).is_none() {
+            self.values[Field::Output as usize].get_or_insert_default();
+        }
+        Ok(true)
+    }
+
+    /// Moves only the key and the outcome out of Porcupine's `Input` and `Output`. The other fields stay the argument and
+    /// the answer.
+    pub(super) fn trim_envelopes(&mut self, titles: &mut Titles<'_>) -> Result<(), String> {
+        for side in [Field::Input, Field::Output] {
+            let Some(Value::Object(fields)) =
+                self.values[side as usize].take_if(|it| it.is_object())
+            else {
+                continue;
+            };
+            let mut rest = Map::new();
+            for (name, value) in fields {
+                let is_word = value.as_str().and_then(Status::of_word).is_some();
+                let field = match side {
+                    Field::Input => titles
+                        .in_input(&name)
+                        .filter(|it| matches!(it, Field::Key | Field::Ignored)),
+                    _ => titles.in_output(&name).filter(|field| match field {
+                        Field::Outcome | Field::Type => is_word,
+                        other => matches!(other, Field::Error | Field::TimedOut | Field::Ignored),
+                    }),
+                };
+                match field {
+                    Some(field) => self.set(Some(field.into()), &name, value)?,
+                    None => _ = rest.insert(name, value),
+                }
+            }
+
+            let is_bare = |name: &String| {
+                matches!(
+                    titles.in_output(name),
+                    Some(Field::Input | Field::Output | Field::Swapped)
+                )
+            };
+            let is_single = rest.len() <= 1 && rest.keys().all(is_bare);
+            let value =
+                if is_single { rest.into_values().next().unwrap_or_default() } else { rest.into() };
+            self.values[side as usize] = Some(value);
+        }
+        Ok(())
+    }
 }

@@ -3,127 +3,155 @@
 //! The parser is stricter than the `csv` crate, which reads an unclosed quote up to the end of the file. That would
 //! drop operations without a word.
 
-use super::record::{Field, Record, Title, are_of_record};
-use super::refuse;
+use super::call::{Call, Interpreter};
+use super::record::{Record, are_of_record};
+use crate::foreign::ForeignOptions;
+use crate::foreign::fields::{Field, FieldName, Title};
 use crate::foreign::scalar::shortened;
-use crate::foreign::text::{SyntaxError, Text};
-use crate::{HistoryError, parse_value};
+use crate::foreign::source::{Block, FIRST_BLOCK_BYTES, Progress};
+use crate::foreign::text::{SyntaxError, lines};
+use crate::{parse_value, value_text};
 use serde_json::Value;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
-/// Within how many lines with text, and how many bytes, the titles must be.
+/// Within how many lines with text the titles must be.
 const SEARCHED_LINES: usize = 20;
-const SEARCHED_BYTES: usize = 1 << 20;
 
 /// Returns whether a text has the titles of a table of operations near its beginning.
-pub(in crate::foreign) fn is_table(text: &str) -> bool {
-    find_titles(text).is_some()
+pub(in crate::foreign) fn is_table(text: &str, fields: &[FieldName]) -> bool {
+    find_titles(text, fields).is_some()
 }
 
-/// Returns whether a line has several titles of a table of operations.
-pub(in crate::foreign) fn has_some_titles(line: &str) -> bool {
-    line.split(SEPARATORS).filter_map(Title::parse).count() >= 3
+/// Returns the cells of a line if several are titles of a table of operations.
+pub(in crate::foreign) fn some_titles(line: &str) -> Option<Vec<&str>> {
+    let cells = line.split(SEPARATORS).map(str::trim);
+    let known = cells.clone().filter_map(|name| Title::parse(&[], name));
+    (known.count() >= 2).then(|| cells.collect())
 }
 
 /// Returns the offset of the line with the titles, and the separator.
-fn find_titles(text: &str) -> Option<(usize, char)> {
-    let mut at = 0;
-    let lines = text.split_inclusive('\n').map(|line| {
-        at += line.len();
-        (at - line.len(), line)
-    });
-    let lines = lines.take_while(|(at, line)| at + line.len() <= SEARCHED_BYTES);
-    for (at, line) in lines.filter(|(_, line)| !line.trim().is_empty()).take(SEARCHED_LINES) {
-        // The names in JSON and EDN would look like titles.
-        if line.contains('{') {
-            return None;
-        }
+fn find_titles(text: &str, fields: &[FieldName]) -> Option<(usize, char)> {
+    let near = lines(text).take_while(|line| line.at + line.text.len() <= FIRST_BLOCK_BYTES);
+    // The names in JSON and EDN would look like titles.
+    for line in near.take(SEARCHED_LINES).take_while(|line| !line.text.contains('{')) {
         for separator in SEPARATORS {
-            let titles = line.split(separator).filter_map(Title::parse);
-            let fields = Vec::from_iter(titles.map(|title| title.field));
-            if fields.len() >= 3 && !line.contains("\t:") && are_of_record(&fields) {
-                return Some((at, separator));
+            let names = line.text.split(separator);
+            let known = names.clone().filter_map(|name| Title::parse(fields, name)).count();
+            if known >= 3 && !line.text.contains("\t:") && are_of_record(names, fields) {
+                return Some((line.at, separator));
             }
         }
     }
     None
 }
 
-/// Returns a record for each row below the titles. Adds the titles that mean nothing to `ignored`.
-pub(super) fn read(
-    text: &Text<'_>,
-    ignored: &mut BTreeSet<String>,
-) -> Result<Vec<Record>, HistoryError> {
-    let input = text.as_str();
-    let (at, separator) = find_titles(input).ok_or_else(|| refuse(1, "expected titles"))?;
-    let mut rows = Rows { input, at, separator };
-    let names = rows.next_row().map_err(|error| text.refuse(error))?;
-    let names = Vec::from_iter(names.into_iter().map(|name| name.text));
-    let is_padded = has_padding(&input[at..rows.at], separator);
+/// What the titles say about the rows below them.
+#[derive(Clone, PartialEq)]
+pub(super) struct Columns {
+    names: Vec<String>,
+    titles: Vec<Option<Title>>,
+    separator: char,
+    is_padded: bool,
+}
 
-    let titles = Vec::from_iter(names.iter().map(|name| Title::parse(name)));
-    refuse_rows_above(text, at, separator, titles.iter().flatten().count())?;
-    let unknown = names.iter().filter(|name| !name.is_empty() && Title::parse(name).is_none());
-    ignored.extend(unknown.map(|name| shortened(name).to_owned()));
-    // A row may omit the cells after the last title that means something.
-    let width = titles.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
-
-    let mut records = Vec::new();
-    while rows.at < input.len() {
-        text.proceed(rows.at)?;
-        let line = text.line(rows.at);
-        let cells = rows.next_row().map_err(|error| text.refuse(error))?;
-        // Files that were joined repeat their titles.
-        let texts = || cells.iter().map(|cell| &cell.text);
-        if texts().all(|text| text.is_empty()) || texts().eq(&names) {
-            continue;
+/// Parses the rows of a block. The first block has the titles.
+pub(super) fn parse(
+    block: &Block,
+    progress: &mut Progress<Option<Columns>, Call>,
+    options: &ForeignOptions,
+) -> Result<(), SyntaxError> {
+    let input = block.whole_lines();
+    let columns = match &mut progress.state {
+        Some(columns) => columns,
+        state => {
+            let columns;
+            (columns, progress.at) = Columns::read(input, &options.fields)?;
+            state.insert(columns)
         }
-        if cells.len() < width || texts().skip(names.len()).any(|text| !text.is_empty()) {
-            let problem = format!(
+    };
+
+    let mut interpreter = Interpreter::new(options);
+    let mut rows = Rows { input, at: progress.at, separator: columns.separator };
+    let mut cells = Vec::new();
+    while rows.at < input.len() {
+        let at = rows.at;
+        rows.next_row(&mut cells)?;
+        // Files that were joined repeat their titles.
+        let texts = || cells.iter().map(|cell| &*cell.text);
+        if !texts().all(str::is_empty) && !texts().eq(&columns.names) {
+            let mut record = Record::default();
+            let call =
+                columns.fill(&mut record, &cells).and_then(|()| interpreter.call(&mut record));
+            progress.items.push((at, call.map_err(|problem| SyntaxError::new(at, problem))?));
+        }
+        progress.at = rows.at;
+    }
+    Ok(())
+}
+
+impl Columns {
+    /// Finds the titles. Also returns the offset of the first row.
+    fn read(input: &str, fields: &[FieldName]) -> Result<(Self, usize), SyntaxError> {
+        let (at, separator) = find_titles(input, fields).ok_or_else(|| {
+            SyntaxError::new(0, "expected titles such as client,op,key,value,result,start,end")
+        })?;
+        let mut rows = Rows { input, at, separator };
+        let mut cells = Vec::new();
+        rows.next_row(&mut cells)?;
+        let names = Vec::from_iter(cells.into_iter().map(|name| name.text.into_owned()));
+        let titles = Vec::from_iter(names.iter().map(|name| Title::parse(fields, name)));
+
+        // A line with so many cells may be an operation, as after sorting the lines.
+        let many = (titles.iter().flatten().count() / 2).max(3);
+        let filled =
+            |line: &str| line.split(separator).filter(|cell| !cell.trim().is_empty()).count();
+        if let Some(line) = lines(&input[..at]).find(|line| filled(line.text) >= many) {
+            return Err(SyntaxError::new(
+                line.at,
+                "this row is above the titles; move them to the top",
+            ));
+        }
+        let is_padded = has_padding(&input[at..rows.at], separator);
+        Ok((Self { names, titles, separator, is_padded }, rows.at))
+    }
+
+    fn fill(&self, record: &mut Record, cells: &[Cell<'_>]) -> Result<(), String> {
+        let Self { names, titles, separator, is_padded } = self;
+        // A row may omit the cells after the last title that means something.
+        if titles.iter().skip(cells.len()).flatten().any(|title| title.field != Field::Ignored)
+            || cells.iter().skip(names.len()).any(|cell| !cell.text.is_empty())
+        {
+            return Err(format!(
                 "this row has {} cells, and there are {} titles; give each row every cell, and put \
                  quotes around a cell that contains {separator:?}",
                 cells.len(),
                 names.len()
-            );
-            return Err(refuse(line, problem));
+            ));
         }
 
-        let padding = if is_padded { Padding::Table } else { Padding::of_row(&titles, &cells) };
-        let mut record = Record::new(line);
-        for ((title, name), cell) in titles.iter().zip(&names).zip(&cells) {
-            let Some(title) = *title else { continue };
-            let set =
-                cell.value(title.field, padding).and_then(|value| record.set(title, name, value));
-            set.map_err(|problem| refuse(line, problem))?;
+        let padding = if *is_padded { Padding::Table } else { Padding::of_row(titles, cells) };
+        for ((title, name), cell) in titles.iter().zip(names).zip(cells) {
+            let field = title.map_or(Field::Ignored, |title| title.field);
+            let value = cell.value(field, padding)?;
+            let is_written = matches!(field, Field::Value | Field::Input | Field::New);
+            if is_written && is_respelled(&value, &cell.text) {
+                record.spelling = Some((*cell.text).into());
+            }
+            if title.is_some() || !name.is_empty() {
+                record.set(*title, name, value)?;
+            }
         }
-        record.unpack(ignored).map_err(|problem| refuse(line, problem))?;
-        records.push(record);
+        Ok(())
     }
-
-    if records.is_empty() {
-        return Err(refuse(text.line(at), "there is no operation below these titles"));
-    }
-    Ok(records)
 }
 
-/// Fails if a line above the titles has so many cells that it may be an operation, as after sorting the lines.
-fn refuse_rows_above(
-    text: &Text<'_>,
-    titles_at: usize,
-    separator: char,
-    known_titles: usize,
-) -> Result<(), HistoryError> {
-    let filled = |line: &str| line.split(separator).filter(|cell| !cell.trim().is_empty()).count();
-    let mut above = text.lines().take_while(|line| line.at < titles_at);
-    match above.find(|line| filled(line.text) >= (known_titles / 2).max(3)) {
-        Some(line) => {
-            Err(refuse(line.number, "this row is above the titles; move them to the top"))
-        }
-        None => Ok(()),
-    }
+/// Returns whether JSON has another spelling for the number, the truth value or the null in a cell.
+fn is_respelled(value: &Value, text: &str) -> bool {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit());
+    let is_scalar = value.is_number() || value.is_boolean() || value.is_null();
+    !is_plain && is_scalar && value_text(value) != text
 }
 
 /// Returns whether a row has a space beside a separator, outside of quotes.
@@ -157,6 +185,7 @@ struct Cell<'a> {
     text: Cow<'a, str>,
     /// The whole cell, if it has spaces around it and no quotes.
     untrimmed: Option<&'a str>,
+    is_quoted: bool,
 }
 
 impl Cell<'_> {
@@ -165,7 +194,12 @@ impl Cell<'_> {
         let trimmed = value(field, &self.text)?;
         let is_data = matches!(
             field,
-            Field::Value | Field::Input | Field::Expected | Field::New | Field::Output
+            Field::Value
+                | Field::Input
+                | Field::Expected
+                | Field::New
+                | Field::Output
+                | Field::ReadOutput
         );
         if !is_data || trimmed.is_array() || trimmed.is_object() {
             return Ok(trimmed);
@@ -179,7 +213,7 @@ impl Cell<'_> {
                 shortened(whole)
             )),
             // JSON would drop the spaces within the quotes of `"1 "`.
-            _ if self.text != self.text.trim() => Ok(Value::from(&*self.text)),
+            _ if self.is_quoted && self.text != self.text.trim() => Ok(Value::from(&*self.text)),
             _ => Ok(trimmed),
         }
     }
@@ -187,18 +221,21 @@ impl Cell<'_> {
 
 /// Converts the text of a cell. An argument or an answer is JSON if it can be, and otherwise text.
 fn value(field: Field, cell: &str) -> Result<Value, String> {
+    // The keys `7` and `007` differ.
+    if (!cell.starts_with(['0', '+', '-']) || cell == "0")
+        && let Ok(number) = cell.parse::<u64>()
+    {
+        return Ok(number.into());
+    }
+
     let is = |words: &[&str]| words.iter().any(|word| cell.eq_ignore_ascii_case(word));
     match field {
         _ if cell.is_empty() => Ok(Value::Null),
-        // The keys `7` and `007` differ.
-        Field::Key | Field::Client => {
-            let number = cell.parse::<i64>().ok().filter(|number| number.to_string() == cell);
-            Ok(number.map_or_else(|| cell.into(), Value::from))
-        }
-        Field::Function => Ok(cell.into()),
+        Field::Key | Field::Client | Field::Function | Field::Ignored => Ok(cell.into()),
         _ if is(&["null", "nil", "<nil>", "(nil)", "none", "\\N"]) => Ok(Value::Null),
         Field::Start | Field::End => Ok(cell.into()),
         _ if is(&["true", "false"]) => Ok(is(&["true"]).into()),
+        _ if cell.starts_with(char::is_alphabetic) => Ok(cell.into()),
         _ => match parse_value(cell) {
             Ok(value) => Ok(value),
             Err(_) if cell.starts_with(['[', '{']) && field != Field::Error => Err(format!(
@@ -218,14 +255,14 @@ struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    fn next_row(&mut self) -> Result<Vec<Cell<'a>>, SyntaxError> {
-        let mut cells = Vec::new();
+    fn next_row(&mut self, cells: &mut Vec<Cell<'a>>) -> Result<(), SyntaxError> {
+        cells.clear();
         loop {
             cells.push(self.next_cell()?);
-            let is_last = !self.input[self.at..].starts_with(self.separator);
+            let is_last = self.input.as_bytes().get(self.at) != Some(&(self.separator as u8));
             self.at = self.input.len().min(self.at + 1);
             if is_last {
-                return Ok(cells);
+                return Ok(());
             }
         }
     }
@@ -234,17 +271,18 @@ impl<'a> Rows<'a> {
     fn next_cell(&mut self) -> Result<Cell<'a>, SyntaxError> {
         let open = self.at;
         let bare = self.until_separator();
-        if !bare.trim_start().starts_with('"') {
-            let whole = bare.trim_end_matches('\r');
-            let untrimmed = (whole != whole.trim()).then_some(whole);
-            return Ok(Cell { text: whole.trim().into(), untrimmed });
+        let whole = bare.strip_suffix('\r').unwrap_or(bare);
+        let text = whole.trim();
+        if !text.starts_with('"') {
+            let untrimmed = (whole.len() != text.len()).then_some(whole);
+            return Ok(Cell { text: text.into(), untrimmed, is_quoted: false });
         }
 
         let content = open + (bare.len() - bare.trim_start().len()) + 1;
         self.at = content;
         loop {
             let Some(length) = self.input[self.at..].find('"') else {
-                return Err(SyntaxError::new(open, "this quote is never closed"));
+                return Err(SyntaxError::cut(open, "this quote is never closed"));
             };
             self.at += length + 1;
             // A doubled quote stands for one quote, and does not end the cell.
@@ -260,12 +298,13 @@ impl<'a> Rows<'a> {
                 "text follows the closing quote of this cell; double each quote within it";
             return Err(SyntaxError::new(open, problem));
         }
-        Ok(Cell { text: cell.into(), untrimmed: None })
+        Ok(Cell { text: cell.into(), untrimmed: None, is_quoted: true })
     }
 
     fn until_separator(&mut self) -> &'a str {
         let rest = &self.input[self.at..];
-        let length = rest.find([self.separator, '\n']).unwrap_or(rest.len());
+        let length = rest.bytes().position(|byte| byte == self.separator as u8 || byte == b'\n');
+        let length = length.unwrap_or(rest.len());
         self.at += length;
         &rest[..length]
     }

@@ -19,7 +19,7 @@ use clap::Args;
 use records::plan::workload::consistency;
 use std::path::PathBuf;
 use std::time::Duration;
-use values::{bytes, format, json_value};
+use values::{bytes, format, json_value, word};
 use workloads::ExternalModel;
 
 /// `harness check`.
@@ -39,6 +39,9 @@ pub struct CheckArgs {
     /// A history may also have one record for each operation, with a start and an end, as JSON or CSV; `harness help histories`.
     #[arg(value_name = "FILE|RUN", default_value = LATEST)]
     pub paths: Vec<PathBuf>,
+    /// Check the files as one history, such as one file for each client; their times must come from one clock
+    #[arg(long)]
+    pub join: bool,
     /// The flags that say how to read and judge a history.
     #[command(flatten)]
     pub history: HistoryArgs,
@@ -69,8 +72,16 @@ pub struct HistoryArgs {
     /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
     #[arg(long)]
     pub independent: bool,
+    /// Say what a field of the file means, such as `op=kind`; may be repeated
+    ///
+    /// The usual meanings are client, op, key, value, result, read-result, status, error, start, end, time and ignore.
+    #[arg(long = "field", value_name = "MEANING=NAME")]
+    pub fields: Vec<history::FieldName>,
+    /// The answer that the file has for a missing key or an empty queue, such as `0` or `<empty>`
+    #[arg(long, value_name = "WORD", value_parser = word, allow_negative_numbers = true)]
+    pub absent: Option<serde_json::Value>,
     /// The value of a key that was never written, as JSON, instead of the header's
-    #[arg(long, value_name = "VALUE", value_parser = json_value)]
+    #[arg(long, value_name = "VALUE", value_parser = json_value, allow_negative_numbers = true)]
     pub initial: Option<serde_json::Value>,
     /// What the system promises, instead of the header's, such as `serializable`
     ///
@@ -102,6 +113,8 @@ impl HistoryArgs {
             cas_fail_observes: self.cas_fail_observes,
             format: self.format.0,
             independent: self.independent,
+            fields: self.fields.clone(),
+            absent: self.absent.clone(),
             budget: self.budget,
             memory_bytes: self.memory,
             ..CheckOptions::default()

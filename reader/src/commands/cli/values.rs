@@ -46,6 +46,11 @@ pub(super) fn json_value(text: &str) -> Result<serde_json::Value, String> {
         .map_err(|_| format!("`{text}` is not JSON; write it like `null`, `0` or `\"text\"`"))
 }
 
+/// Parses a word as a cell of a table: as JSON if it can be, and otherwise as text.
+pub(super) fn word(text: &str) -> Result<serde_json::Value, std::convert::Infallible> {
+    Ok(history::parse_value(text).unwrap_or_else(|_| text.into()))
+}
+
 /// Parses a size in bytes: `2GiB`, `512MiB`, `4096KiB` or a plain number.
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     let error = || format!("`{text}` is not a size; write it like `512MiB` or `2GiB`");

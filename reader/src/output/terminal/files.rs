@@ -59,7 +59,7 @@ pub fn refused(name: &str, failure: &Failure, style: &Style) -> String {
 
 /// Returns the last lines: how many files had which result, and where to find more.
 #[must_use]
-pub fn totals(endings: &[FileResult], style: &Style) -> String {
+pub fn totals(endings: &[FileResult], may_be_parts: bool, style: &Style) -> String {
     let kinds = [
         (FileResult::Judged(Verdict::Valid), "valid"),
         (FileResult::Judged(Verdict::Invalid), "invalid"),
@@ -76,6 +76,10 @@ pub fn totals(endings: &[FileResult], style: &Style) -> String {
     if of(FileResult::Judged(Verdict::Invalid)) > 0 {
         let proof = style.path(&program::in_command("harness check FILE"));
         text.push_str(&format!("{:>12} {proof}   one file alone shows its proof\n", "Proof"));
+    }
+    if may_be_parts {
+        let note = "the files were judged separately; `--join` checks them as one history";
+        text.push_str(&format!("{:>12} {note}\n", "Note"));
     }
     style.plain(&text)
 }

@@ -1,26 +1,24 @@
 //! Reads a history in any supported format.
 //!
-//! The format is detected from the first bytes, unless the caller names it. The harness's own format is parsed as it
-//! streams in, on all processors. The other formats are read into memory first, up to a limit.
+//! The format is detected from the first bytes, unless the caller names it. Every format is parsed as it streams in, on
+//! all processors.
 
 use super::CheckOptions;
 use super::limited::{LimitedReader, ReadLimits};
 use super::open::{Input, STDIN};
+use checker::registers::Model;
 use history::{
-    ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
+    ForeignOptions, ForeignReader, Format, History, HistoryError, LONGEST_LINE_BYTES, Name,
+    Outcome, Unrecognised,
 };
 use records::values::exit::Failure;
 use std::io::{Error, ErrorKind, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// The largest foreign history that is read, in bytes after decompression.
-const FOREIGN_LIMIT_BYTES: u64 = 4 << 30;
-/// How much of a foreign history is read at a time, in bytes.
-const CHUNK_BYTES: u64 = 1 << 20;
 /// How much of a converted text is searched for its format, in bytes.
 const SEARCHED_BYTES: usize = 16 << 20;
 /// Within how many bytes the first operation must end.
-const FIRST_OPERATION_BYTES: usize = (LONGEST_LINE_BYTES + CHUNK_BYTES) as usize;
+const FIRST_OPERATION_BYTES: usize = LONGEST_LINE_BYTES as usize + (1 << 20);
 
 /// Returns the name that messages use for `path`.
 pub(crate) fn name(path: &Path) -> String {
@@ -30,13 +28,41 @@ pub(crate) fn name(path: &Path) -> String {
     }
 }
 
-/// Reads the history at `path`, in the format and with the settings of the limits' options.
+/// Reads the history at `path` and in the files that are joined to it, with the settings of the limits' options.
 ///
 /// # Errors
-/// When the file cannot be read or is not a history, or when a limit is reached. [`ReadLimits::halt`] says which.
+/// When a file cannot be read or is not a history, or when a limit is reached. [`ReadLimits::halt`] says which.
 pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
     let options = limits.options;
-    let stop = || limits.is_reached();
+    let (format, input) = open(path, limits)?;
+    let mut history = if format == Format::Jsonl {
+        if let Some(flag) = foreign_flag(options) {
+            let problem = format!("{} is in the native format", name(path));
+            return Err(Failure::usage(format!("{problem}; `{flag}` is for other formats")));
+        }
+        let input = LimitedReader::new(input.whole(), limits);
+        history::read_jsonl_parallel(input, super::threads())
+            .map_err(|error| malformed(path, &error))?
+    } else {
+        read_foreign(path, format, input, limits)?
+    };
+    override_with(&mut history, options);
+    Ok(history)
+}
+
+/// Returns a flag among the options that only the general reader of other tools' files understands.
+pub(super) fn foreign_flag(options: &CheckOptions) -> Option<&'static str> {
+    let flags = [
+        (options.independent, "--independent"),
+        (!options.fields.is_empty(), "--field"),
+        (options.absent.is_some(), "--absent"),
+        (!options.joined.is_empty(), "--join"),
+    ];
+    flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))
+}
+
+/// Opens a file, and finds its format.
+fn open<'a>(path: &Path, limits: &'a ReadLimits<'a>) -> Result<(Format, Input<'a>), Failure> {
     let mut input = Input::open(path, limits).map_err(|e| unreadable(path, &e))?;
     if input.beginning.is_empty() {
         return Err(malformed(path, &HistoryError::Empty));
@@ -44,49 +70,50 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
 
     // UTF-16 is converted as a whole, and `beginning` then holds all of it.
     if history::is_utf16(&input.beginning) {
-        let bytes = read_rest(path, &mut input, None)?;
-        let text = history::decode(&bytes).map_err(|e| malformed(path, &e))?;
+        input.rest.read_to_end(&mut input.beginning).map_err(|e| unreadable(path, &e))?;
+        let text = history::decode(&input.beginning).map_err(|e| malformed(path, &e))?;
         input.beginning = text.into_owned().into_bytes();
     }
 
-    let format = match options.format {
-        Some(format) => format,
-        None => detect(path, &mut input)?,
-    };
-    if format == Format::Jsonl && options.independent {
-        let problem = format!("{} has its keys in `key` fields", name(path));
-        return Err(Failure::usage(format!("{problem}; `--independent` is for other formats")));
-    }
-
-    let read = if format == Format::Jsonl {
-        history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
-    } else {
-        let bytes = read_rest(path, &mut input, Some(format))?;
-        if needs_final_reads(options) {
-            foreign_options(format, options).read_with_final_reads(&bytes, &stop)
-        } else {
-            foreign_options(format, options).read_until(&bytes, &stop)
-        }
-    };
-    let mut history = read.map_err(|error| malformed(path, &error))?;
-    override_with(&mut history, options);
-    Ok(history)
+    let options = limits.options;
+    let format = options.format.map_or_else(|| detect(path, &mut input, options), Ok)?;
+    Ok((format, input))
 }
 
-/// Returns whether the chosen model or workload must know which reads of a foreign history are the final reads.
-fn needs_final_reads(options: &CheckOptions) -> bool {
-    let workload = options.workload.as_deref().and_then(workloads::by_name);
-    let has_register_model =
-        options.consistency.as_deref().and_then(checker::registers::Model::from_name).is_some();
-    has_register_model || workload.is_some_and(|workload| workload.properties().is_eventual)
+fn read_foreign(
+    path: &Path,
+    format: Format,
+    input: Input<'_>,
+    limits: &ReadLimits<'_>,
+) -> Result<History, Failure> {
+    let options = foreign_options(format, limits.options);
+    let mut reader = ForeignReader::new(&options);
+    // The reader numbers the lines of all files on. This has each file with its first line.
+    let mut files = vec![(path, 1)];
+    let refuse = |files: &[(&Path, u64)], mut error: HistoryError| {
+        let line = error.line_mut().map_or(u64::MAX, |line| *line);
+        let (path, first) = files[files.partition_point(|(_, first)| *first <= line).max(1) - 1];
+        if let Some(line) = error.line_mut() {
+            *line -= first - 1;
+        }
+        malformed(path, &error)
+    };
+
+    reader.add(format, &mut input.whole()).map_err(|error| refuse(&files, error))?;
+    for path in limits.options.joined.iter().map(PathBuf::as_path) {
+        let (format, input) = open(path, limits)?;
+        files.push((path, reader.next_line()));
+        reader.add(format, &mut input.whole()).map_err(|error| refuse(&files, error))?;
+    }
+    reader.finish().map(|(history, _)| history).map_err(|error| refuse(&files, error))
 }
 
 /// Detects the format. Reads on while the beginning may end within the first operation.
-fn detect(path: &Path, input: &mut Input<'_>) -> Result<Format, Failure> {
+fn detect(path: &Path, input: &mut Input<'_>, options: &CheckOptions) -> Result<Format, Failure> {
     let mut length = input.beginning.len().min(SEARCHED_BYTES);
     let may_be_cut = may_begin_operation(&input.beginning[..length]);
     loop {
-        if let Some(format) = Format::detect(&input.beginning[..length]) {
+        if let Some(format) = Format::detect_with(&input.beginning[..length], &options.fields) {
             return Ok(format);
         }
         let wanted = if may_be_cut { FIRST_OPERATION_BYTES.min(2 * length) } else { length };
@@ -128,64 +155,20 @@ pub(super) fn open_plain<'a>(
     }
     let mut input =
         Input::open(path, limits).ok().filter(|input| !history::is_utf16(&input.beginning))?;
-    let format = limits.options.format.or_else(|| detect(path, &mut input).ok())?;
+    let format = limits.options.format.or_else(|| detect(path, &mut input, limits.options).ok())?;
     Some((format, input))
 }
 
-/// Returns the line number of the event at `index`, or `None` if the file cannot be read again within the limits.
-pub(super) fn line_of_event(path: &Path, limits: &ReadLimits<'_>, index: u64) -> Option<u64> {
-    let (format, mut input) = open_plain(path, limits)?;
-    history::line_of_event(&read_rest(path, &mut input, Some(format)).ok()?, format, index)
+/// Returns whether a file is in the native format.
+pub(crate) fn is_native(path: &Path) -> bool {
+    let options = CheckOptions::default();
+    open_plain(path, &ReadLimits::new(&options)).is_some_and(|(format, _)| format == Format::Jsonl)
 }
 
-/// Takes the whole input into memory. Refuses it as soon as it, or one of its lines, is too long.
-fn read_rest(
-    path: &Path,
-    input: &mut Input<'_>,
-    format: Option<Format>,
-) -> Result<Vec<u8>, Failure> {
-    // The other formats may hold a whole history in one line.
-    let has_lines = matches!(
-        format,
-        Some(Format::Txt | Format::Csv | Format::Log | Format::Awdit | Format::IsoVista)
-    );
-
-    let mut bytes = std::mem::take(&mut input.beginning);
-    let mut line_start = 0;
-    loop {
-        if input.size.max(bytes.len() as u64) > FOREIGN_LIMIT_BYTES {
-            let problem =
-                format!("{} is larger than {} GiB", name(path), FOREIGN_LIMIT_BYTES >> 30);
-            return Err(Failure::usage(format!("{problem}, the limit for this format")));
-        }
-        if has_lines {
-            line_start = check_line_lengths(path, &bytes, line_start)?;
-        }
-
-        let read = input.rest.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes);
-        if read.map_err(|e| unreadable(path, &e))? == 0 {
-            return Ok(bytes);
-        }
-    }
-}
-
-/// Fails if a line from the offset `line_start` on is too long. Returns the offset at which to go on with more bytes.
-fn check_line_lengths(path: &Path, bytes: &[u8], mut line_start: usize) -> Result<usize, Failure> {
-    // Every window of the maximum length must contain a newline.
-    while let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize) {
-        let Some(last_newline) = window.iter().rposition(|byte| *byte == b'\n') else {
-            return Err(long_line(path, &bytes[..line_start]));
-        };
-        line_start += last_newline + 1;
-    }
-    Ok(line_start)
-}
-
-/// Returns the error for a line that is too long. `before` holds the lines before it.
-fn long_line(path: &Path, before: &[u8]) -> Failure {
-    let line = 1 + before.iter().filter(|byte| **byte == b'\n').count() as u64;
-    let problem = format!("the line is longer than {LONGEST_LINE_BYTES} bytes");
-    malformed(path, &HistoryError::Event { line, column: LONGEST_LINE_BYTES, problem })
+/// Returns the line of the operation with this index, or `None` if the file cannot be read again within the limits.
+pub(super) fn line_of_operation(path: &Path, limits: &ReadLimits<'_>, index: u64) -> Option<u64> {
+    let (format, input) = open_plain(path, limits).filter(|_| limits.options.joined.is_empty())?;
+    history::line_of_operation(input.whole(), &foreign_options(format, limits.options), index)
 }
 
 fn unknown_format(path: &Path, beginning: &[u8]) -> Failure {
@@ -198,11 +181,22 @@ fn unknown_format(path: &Path, beginning: &[u8]) -> Failure {
 }
 
 fn foreign_options(format: Format, options: &CheckOptions) -> ForeignOptions {
+    let workload = options.workload.as_deref().and_then(workloads::by_name);
+    let promise = options.consistency.as_deref().unwrap_or_default();
+    let model = Model::from_name(promise);
     ForeignOptions {
+        format,
         workload: options.workload.clone(),
         independent: options.independent,
         initial: options.initial.clone(),
-        ..ForeignOptions::new(format)
+        fields: options.fields.clone(),
+        absent: options.absent.clone(),
+        is_joined: !options.joined.is_empty(),
+        needs_final_reads: model.is_some()
+            || workload.is_some_and(|it| it.properties().is_eventual),
+        needs_sessions: promise.contains("session")
+            || model.is_some_and(|model| !matches!(model, Model::Eventual | Model::ReadAfterWrite)),
+        threads: super::threads(),
     }
 }
 
@@ -260,13 +254,16 @@ mod tests {
             (Format::Txt, "0\t:invoke\t:write\t1\n"),
         ] {
             let (beginning, rest) = text.as_bytes().split_at(9);
-            let mut input = Input { beginning: beginning.to_vec(), rest: Box::new(rest), size: 0 };
-            assert_eq!(detect(Path::new(STDIN), &mut input).ok(), Some(format));
+            let mut input = Input { beginning: beginning.to_vec(), rest: Box::new(rest) };
+            assert_eq!(
+                detect(Path::new(STDIN), &mut input, &CheckOptions::default()).ok(),
+                Some(format)
+            );
         }
 
         let rest = Box::new(std::io::repeat(b'y'));
-        let mut endless = Input { beginning: b"y".to_vec(), rest, size: 0 };
-        assert!(detect(Path::new(STDIN), &mut endless).is_err());
+        let mut endless = Input { beginning: b"y".to_vec(), rest };
+        assert!(detect(Path::new(STDIN), &mut endless, &CheckOptions::default()).is_err());
         assert_eq!(
             endless.beginning, b"y",
             "an input that cannot be a history is not read further"

@@ -22,7 +22,7 @@ mod stocktaking;
 mod streamed;
 
 pub(crate) use figures::counts;
-pub(crate) use input::name as input_name;
+pub(crate) use input::{is_native, name as input_name};
 pub(crate) use limited::ReadLimits;
 pub(crate) use load::recorded_directory;
 pub use load::{CheckInput, original_directory, read_plan};
@@ -45,7 +45,7 @@ use crate::verdicts::{
 use checker::{Halt, Limits, Order};
 use faults::disk::Confined;
 use figures::{harness_facts, seconds};
-use history::{Format, Header, History};
+use history::{FieldName, Format, Header, History};
 use records::plan::{self, OwnWorkload};
 use records::values::duration;
 use records::values::exit::Failure;
@@ -53,7 +53,7 @@ use records::{self, Observed, RunFolder, write_json};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -78,6 +78,12 @@ pub struct CheckOptions {
     pub format: Option<Format>,
     /// Whether each value of a foreign history is a pair of a key and a value.
     pub independent: bool,
+    /// The meanings of a foreign history's fields that do not have their usual names.
+    pub fields: Vec<FieldName>,
+    /// The answer that stands for an absent value in a foreign history.
+    pub absent: Option<Value>,
+    /// Further files that belong to the same history.
+    pub joined: Vec<PathBuf>,
     /// Whether to return a legal order of the operations of each valid key.
     pub certify: bool,
     /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
@@ -99,6 +105,9 @@ impl Default for CheckOptions {
             cas_fail_observes: false,
             format: None,
             independent: false,
+            fields: Vec::new(),
+            absent: None,
+            joined: Vec::new(),
             certify: false,
             prove: false,
             budget: Duration::from_secs(60),
@@ -489,11 +498,11 @@ fn check_workload(
         });
     judged.map_err(|error| match &error {
         DecodeError::Operation { operation, .. } => {
-            let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
+            let line = input::line_of_operation(Path::new(name), &ReadLimits::new(options), *operation);
             let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
             Failure::usage(format!("{name}: {error}{line}")).hint(match workload.name() {
                 ExternalModel::NAME => "the model must list it under `operations`".to_owned(),
-                name => format!("it was read as workload `{name}`; name another with `--workload`"),
+                name => format!("it was read as workload `{name}`; name another with `--workload`, or pass `--model`"),
             })
         }
         DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),

@@ -21,8 +21,6 @@ pub(super) struct Input<'a> {
     /// The first bytes, after decompression.
     pub(super) beginning: Vec<u8>,
     pub(super) rest: Box<dyn Read + Send + 'a>,
-    /// The size of the file before decompression, or 0 for a pipe.
-    pub(super) size: u64,
 }
 
 impl<'a> Input<'a> {
@@ -33,29 +31,23 @@ impl<'a> Input<'a> {
             // Without the flag, opening a named pipe waits for its writer.
             _ => File::options().read(true).custom_flags(libc::O_NONBLOCK).open(path)?,
         };
-        let metadata = file.metadata()?;
-        let mut input = match metadata.is_file() {
-            true => Self::begin(file, metadata.len(), limits)?,
-            false => Self::begin(LimitedPipe { pipe: file, limits }, 0, limits)?,
+        let mut input = match file.metadata()?.is_file() {
+            true => Self::begin(file, limits)?,
+            false => Self::begin(LimitedPipe { pipe: file, limits }, limits)?,
         };
         // The limits apply on both sides of the decoder, because it may produce far more or far less than it consumes.
         if input.beginning.starts_with(&GZIP) {
-            let size = input.size;
-            input = Self::begin(GzipReader(MultiGzDecoder::new(input.whole())), size, limits)?;
+            input = Self::begin(GzipReader(MultiGzDecoder::new(input.whole())), limits)?;
         }
         Ok(input)
     }
 
     /// Puts `input` under the limits, and reads its first [`BEGINNING_BYTES`].
-    fn begin(
-        input: impl Read + Send + 'a,
-        size: u64,
-        limits: &'a ReadLimits<'a>,
-    ) -> io::Result<Self> {
+    fn begin(input: impl Read + Send + 'a, limits: &'a ReadLimits<'a>) -> io::Result<Self> {
         let mut rest = LimitedReader::new(input, limits);
         let mut beginning = Vec::new();
         rest.by_ref().take(BEGINNING_BYTES).read_to_end(&mut beginning)?;
-        Ok(Self { beginning, rest: Box::new(rest), size })
+        Ok(Self { beginning, rest: Box::new(rest) })
     }
 
     /// Returns a reader of the whole input.

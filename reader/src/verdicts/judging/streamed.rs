@@ -22,8 +22,10 @@ const SMALLEST_BYTES: u64 = 1 << 20;
 /// Judges the history at `path`. Returns `None` if the general reader must read the file.
 pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
     let options = limits.options;
-    let is_supported =
-        !options.independent && options.initial.is_none() && !options.certify && !options.prove;
+    let is_supported = input::foreign_flag(options).is_none()
+        && options.initial.is_none()
+        && !options.certify
+        && !options.prove;
     if !is_supported || path.metadata().ok()?.len() < SMALLEST_BYTES {
         return None;
     }

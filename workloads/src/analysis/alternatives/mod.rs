@@ -8,6 +8,7 @@
 //! - **Another initial value** (`initial_values`): for example a register that held 0, or a set that was not empty.
 //! - **A weaker promise** (`eventual`, `queues`): an eventually consistent set or counter, or a queue that has no order
 //!   or delivers at least once.
+//! - **Another word for an absent value** (`absent`): for example 0 from a map of Go.
 //! - **A weaker consistency model**, if the header names one.
 //!
 //! If neither of the first two is enough, both are tried together. Anything that the file or the
@@ -16,6 +17,7 @@
 //!
 //! This module only runs after an invalid verdict, and under the same limits.
 
+mod absent;
 mod eventual;
 mod initial_values;
 mod queues;
@@ -86,9 +88,10 @@ pub fn alternatives(
 
     let start = if history.initial_assumed { other_initial_values(&case, judgement) } else { None };
     let promise = if history.workload_assumed { weaker_promise(&case, "") } else { None };
+    let absent = if history.absent_assumed { absent::word(&case) } else { None };
     // Each assumption that excuses the history comes with the default that it replaces.
     let (mut excuses, mut defaults): (Vec<Assumption>, Vec<DefaultAssumption>) =
-        start.into_iter().chain(promise).unzip();
+        start.into_iter().chain(promise).chain(absent).unzip();
     // Neither assumption is enough alone, so try the two together.
     if excuses.is_empty() {
         let (both, default) = other_start_and_promise(&case, judgement)?;

@@ -59,6 +59,10 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
     if history.operations.iter().all(|operation| operation.key.is_none() && is_pair(operation)) {
         hints.push("`--independent` if each value is a pair, [key value]".to_owned());
     }
+    if let Some(word) = answer(example).filter(|answer| is_word_for_nothing(answer)) {
+        let word = word.as_str().unwrap_or_default();
+        hints.push(format!("`--absent {word}` if that answer stands for an absent value"));
+    }
     hints.extend([
         format!("record the operations as `harness help histories` shows them for `{name}`"),
         format!("`--workload {name}` if the system really gave these answers (then it is invalid)"),

@@ -1,0 +1,289 @@
+//! Finds the operations in JSON: objects that follow each other, or the items of arrays. An array may be one field of
+//! an object that describes the run.
+//!
+//! serde parses each operation into its fields, and leaves their values as text. Duplicate fields are refused, because
+//! an answer could be lost. Numbers keep all their digits (see `exact`).
+
+use super::fields::{Field, FieldName, Title};
+use super::format::of_object;
+use super::source::{Block, Progress};
+use super::text::SyntaxError;
+use crate::exact;
+use crate::jsonl::parse::describe;
+use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
+use std::borrow::Cow;
+use std::fmt;
+
+/// The fields of an object, each with the text of its value.
+pub(super) struct Object<'a>(pub(super) Vec<(Cow<'a, str>, &'a str)>);
+
+/// Where the parser is in a file.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Position {
+    next: Next,
+    /// Whether the open array is a field of an object.
+    is_enclosed: bool,
+    /// The other fields of such objects.
+    pub(super) skipped: Vec<String>,
+}
+
+/// What may come next.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Next {
+    /// An array, an object around an array, or an operation.
+    #[default]
+    Anything,
+    /// Another operation outside of arrays.
+    Operation,
+    FirstItem,
+    Item,
+    Comma,
+    /// The fields of the enclosing object that follow its array.
+    LaterFields,
+}
+
+/// Parses the operations of a block. An error of `convert` refuses the operation.
+pub(super) fn parse<'a, T>(
+    block: &'a Block,
+    progress: &mut Progress<Position, T>,
+    fields: &[FieldName],
+    mut convert: impl FnMut(Object<'a>) -> Result<T, String>,
+) -> Result<(), SyntaxError> {
+    let text = &*block.text;
+    let Progress { at, state, items } = progress;
+    loop {
+        *at = skip_blanks(text, *at);
+        let Some(byte) = text.as_bytes().get(*at) else {
+            return match state.next {
+                Next::Anything | Next::Operation => Ok(()),
+                _ => Err(SyntaxError::cut(*at, "the input ends within its array")),
+            };
+        };
+
+        (*at, state.next) = match (state.next, byte) {
+            (Next::Anything | Next::Operation, b'[') => (*at + 1, Next::FirstItem),
+            (Next::Anything, b'{') => match find_array(text, *at, fields)? {
+                (array, Some(skipped)) => {
+                    state.is_enclosed = true;
+                    state.skipped.extend(skipped);
+                    (array + 1, Next::FirstItem)
+                }
+                (_, None) => (*at, Next::Operation),
+            },
+            (Next::FirstItem | Next::Comma, b']') if state.is_enclosed => {
+                (*at + 1, Next::LaterFields)
+            }
+            (Next::FirstItem | Next::Comma, b']') => (*at + 1, Next::Anything),
+            (Next::Comma, b',') => (*at + 1, Next::Item),
+            (Next::Comma, _) => return Err(SyntaxError::new(*at, "expected `,` or `]`")),
+            (Next::LaterFields, _) => {
+                let mut skipped = Vec::new();
+                let end = skip_fields(text, *at, fields, &mut skipped)?;
+                if text.as_bytes()[end] == b'[' {
+                    let problem = "this is a second array of operations; join the two, or name one \
+                                   with `--field ignore=NAME`";
+                    return Err(SyntaxError::new(end, problem));
+                }
+                state.is_enclosed = false;
+                state.skipped.append(&mut skipped);
+                (end + 1, Next::Anything)
+            }
+            (next, b'{') => {
+                let (object, end) = next_value(text, *at)?;
+                items.push((*at, convert(object).map_err(|why| SyntaxError::new(*at, why))?));
+                (end, if next == Next::Operation { next } else { Next::Comma })
+            }
+            _ => {
+                let problem = "expected an operation, an object such as {\"process\":0,…}";
+                return Err(SyntaxError::new(*at, problem));
+            }
+        };
+    }
+}
+
+/// Returns the first object of a text that should be an operation.
+pub(super) fn first_object<'a>(text: &'a str, fields: &[FieldName]) -> Option<Object<'a>> {
+    let mut at = skip_blanks(text, 0);
+    if text[at..].starts_with('{')
+        && let (array, Some(_)) = find_array(text, at, fields).ok()?
+    {
+        at = array;
+    }
+    // The file of a client that did nothing may come first.
+    let first = text[at..].trim_start_matches(['[', ']', ' ', '\t', '\r', '\n']);
+    next_value(first, 0).ok().map(|(object, _)| object)
+}
+
+/// Looks into the object at `at`. If a field is an array of operations, returns its offset and the fields before it.
+fn find_array(
+    text: &str,
+    at: usize,
+    fields: &[FieldName],
+) -> Result<(usize, Option<Vec<String>>), SyntaxError> {
+    let mut skipped = Vec::new();
+    let end = skip_fields(text, at + 1, fields, &mut skipped)?;
+    Ok((end, (text.as_bytes()[end] == b'[').then_some(skipped)))
+}
+
+/// Skips fields of an object, and adds their names to `skipped`. Returns the offset of the first array of operations,
+/// or else of the closing brace.
+fn skip_fields(
+    text: &str,
+    mut at: usize,
+    fields: &[FieldName],
+    skipped: &mut Vec<String>,
+) -> Result<usize, SyntaxError> {
+    let after = |mark: char, at: usize| {
+        let at = skip_blanks(text, at);
+        skip_blanks(text, at + usize::from(text[at..].starts_with(mark)))
+    };
+    loop {
+        at = after(',', at);
+        if text[at..].starts_with('}') {
+            return Ok(at);
+        }
+        let (name, end) = next_value::<String>(text, at)?;
+        at = after(':', end);
+
+        let is_ignored = Title::parse(fields, &name).is_some_and(|it| it.field == Field::Ignored);
+        let first_item = text[at..].strip_prefix('[').and_then(|items| next_value(items, 0).ok());
+        if !is_ignored && first_item.is_some_and(|(item, _)| of_object(&item, fields).is_some()) {
+            return Ok(at);
+        }
+        at = next_value::<IgnoredAny>(text, at)?.1;
+        skipped.extend((!is_ignored).then_some(name));
+    }
+}
+
+/// Returns the offset of the first non-whitespace byte at or after `at`.
+fn skip_blanks(text: &str, at: usize) -> usize {
+    text.len() - text.as_bytes()[at..].trim_ascii_start().len()
+}
+
+/// Parses the value at `at`. Returns it, and the offset after its end.
+pub(super) fn next_value<'a, T: Deserialize<'a>>(
+    text: &'a str,
+    at: usize,
+) -> Result<(T, usize), SyntaxError> {
+    let mut values = serde_json::Deserializer::from_str(&text[at..]).into_iter();
+    match values.next() {
+        Some(Ok(value)) => Ok((value, at + values.byte_offset())),
+        Some(Err(error)) => {
+            let lines = text[at..].split_inclusive('\n').take(error.line().saturating_sub(1));
+            let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
+            Err(SyntaxError { at: at + offset, problem: describe(&error), is_cut: error.is_eof() })
+        }
+        None => Err(SyntaxError::cut(text.len(), "the input ends where a value was expected")),
+    }
+}
+
+/// Returns the content of a string without escapes, given the text of a value.
+pub(super) fn plain_string(json: &str) -> Option<&str> {
+    json.strip_prefix('"')?.strip_suffix('"').filter(|text| !text.contains('\\'))
+}
+
+/// Converts the text of a value.
+pub(super) fn value(json: &str) -> Result<Value, String> {
+    if let Ok(number) = json.parse::<i64>() {
+        return Ok(number.into());
+    }
+    let wrapped = exact::wrap_inexact_numbers(json);
+    let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(json))
+        .map_err(|error| describe(&error))?;
+    if wrapped.is_some() {
+        exact::unwrap_numbers(&mut value);
+    }
+    Ok(value)
+}
+
+impl<'de> Deserialize<'de> for Object<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(ObjectVisitor)
+    }
+}
+
+struct ObjectVisitor;
+
+impl<'de> Visitor<'de> for ObjectVisitor {
+    type Value = Object<'de>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Object<'de>, A::Error> {
+        #[derive(serde::Deserialize)]
+        struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
+
+        let mut fields = Vec::with_capacity(8);
+        while let Some((Key(name), value)) = entries.next_entry::<Key<'de>, &RawValue>()? {
+            fields.push((name, value.get()));
+        }
+        Ok(Object(fields))
+    }
+}
+
+/// A JSON value that fails to deserialize if an object has duplicate fields.
+struct StrictValue(Value);
+
+impl<'de> Deserialize<'de> for StrictValue {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(UniqueVisitor).map(Self)
+    }
+}
+
+struct UniqueVisitor;
+
+impl<'de> Visitor<'de> for UniqueVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let mut array = Vec::new();
+        while let Some(StrictValue(item)) = items.next_element()? {
+            array.push(item);
+        }
+        Ok(Value::Array(array))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
+        let mut object = Map::new();
+        while let Some(name) = fields.next_key::<String>()? {
+            if object.contains_key(&name) {
+                return Err(A::Error::custom(format_args!("the field `{name}` appears twice")));
+            }
+            let StrictValue(value) = fields.next_value()?;
+            object.insert(name, value);
+        }
+        Ok(Value::Object(object))
+    }
+}

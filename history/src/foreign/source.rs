@@ -1,0 +1,172 @@
+//! Streams a file through a parser, in blocks and on several threads.
+//!
+//! A block ends with a newline if it has one, so it usually begins between two operations. Each thread parses one
+//! block under that assumption. If the block before it turns out to end within an operation, or leaves the parser in
+//! another state, the block is parsed again behind the rest of that one. So threads never change the result.
+
+use super::text::{Place, SyntaxError};
+use crate::encoding::BlockDecoder;
+use crate::{HistoryError, LONGEST_LINE_BYTES};
+use std::io::Read;
+
+/// The size of a block. Small enough that a parsed block fits in one core's cache.
+const BLOCK_BYTES: usize = 256 << 10;
+/// The size of the first block, which must hold the titles of a table.
+pub(super) const FIRST_BLOCK_BYTES: usize = 1 << 20;
+const LONGEST_BYTES: usize = LONGEST_LINE_BYTES as usize;
+
+/// A part of the input.
+pub(super) struct Block {
+    pub(super) text: String,
+    pub(super) is_last: bool,
+    /// Why the bytes after the text cannot be decoded.
+    defect: Option<String>,
+}
+
+impl Block {
+    /// Returns the text without a last line that the next block continues.
+    pub(super) fn whole_lines(&self) -> &str {
+        match self.is_last {
+            true => &self.text,
+            false => &self.text[..self.text.rfind('\n').map_or(0, |last| last + 1)],
+        }
+    }
+}
+
+/// How far a parser has come in a block.
+pub(super) struct Progress<S, T> {
+    /// The offset at which parsing goes on. The text from there on is put before the next block.
+    pub(super) at: usize,
+    /// What the parser must know at that offset.
+    pub(super) state: S,
+    /// What was parsed, each with its offset.
+    pub(super) items: Vec<(usize, T)>,
+}
+
+type Parser<'a, S, T> = &'a (dyn Fn(&Block, &mut Progress<S, T>) -> Result<(), SyntaxError> + Sync);
+
+/// An input that is read in blocks.
+pub(super) struct Source<'a> {
+    pub(super) input: &'a mut dyn Read,
+    pub(super) decoder: BlockDecoder,
+    pub(super) threads: usize,
+    /// The place of the first text that is not parsed yet.
+    pub(super) place: Place,
+}
+
+impl Source<'_> {
+    /// Parses the whole input, and passes each item to `consume` in order. Returns the parser's last state.
+    pub(super) fn parse<S: Clone + Default + PartialEq + Send + Sync, T: Send>(
+        &mut self,
+        parser: Parser<'_, S, T>,
+        mut consume: impl FnMut(Place, T) -> Result<(), HistoryError>,
+    ) -> Result<S, HistoryError> {
+        let attempt = |block: &Block, state: &S| {
+            let mut progress = Progress { at: 0, state: state.clone(), items: Vec::new() };
+            let result = parser(block, &mut progress);
+            (progress, result)
+        };
+
+        let mut state = S::default();
+        let mut undecoded = Vec::new();
+        let mut rest = String::new();
+        let mut blocks = self.read_blocks(1, FIRST_BLOCK_BYTES, &mut undecoded)?;
+        loop {
+            blocks[0].text.insert_str(0, &std::mem::take(&mut rest));
+            let assumed = state.clone();
+            let attempts = in_parallel(&blocks, |block| attempt(block, &assumed));
+
+            for (mut block, (mut progress, mut result)) in blocks.into_iter().zip(attempts) {
+                if !rest.is_empty() || state != assumed {
+                    block.text.insert_str(0, &rest);
+                    (progress, result) = attempt(&block, &state);
+                }
+                if let Some(problem) = &block.defect {
+                    return Err(self.place.after(block.text.as_bytes()).refuse(problem));
+                }
+
+                let start = self.place;
+                let bytes = block.text.as_bytes();
+                let mut counted = 0;
+                for (at, item) in progress.items {
+                    self.place = self.place.after(&bytes[counted..at]);
+                    counted = at;
+                    consume(self.place, item)?;
+                }
+                self.place = self.place.after(&bytes[counted..progress.at]);
+                state = progress.state;
+                block.text[progress.at..].clone_into(&mut rest);
+
+                // Without a newline, the block may end within a word, which can cause any error.
+                let may_go_on = |error: &SyntaxError| error.is_cut || !block.text.ends_with('\n');
+                match result {
+                    Err(error) if block.is_last || !may_go_on(&error) => {
+                        return Err(start.locate(&block.text, error));
+                    }
+                    _ if block.is_last => return Ok(state),
+                    _ if rest.len() < LONGEST_BYTES => {}
+                    Err(error) if !error.is_cut => return Err(start.locate(&block.text, error)),
+                    _ => return Err(self.too_long()),
+                }
+            }
+
+            // A long operation doubles the size, so that it is parsed only a few times.
+            let size = rest.len().min(LONGEST_BYTES - rest.len()).max(BLOCK_BYTES);
+            let count = if rest.is_empty() { self.threads } else { 1 };
+            blocks = self.read_blocks(count.max(1), size, &mut undecoded)?;
+        }
+    }
+
+    /// Reads up to `count` blocks. `undecoded` holds the bytes after the end of the latest block.
+    fn read_blocks(
+        &mut self,
+        count: usize,
+        size: usize,
+        undecoded: &mut Vec<u8>,
+    ) -> Result<Vec<Block>, HistoryError> {
+        let mut blocks: Vec<Block> = Vec::new();
+        while blocks.len() < count && blocks.last().is_none_or(|block| !block.is_last) {
+            let mut bytes = Vec::with_capacity(undecoded.len() + size);
+            bytes.append(undecoded);
+            let read = self.input.take(size as u64).read_to_end(&mut bytes);
+            let read =
+                read.map_err(|source| HistoryError::Read { line: self.place.line, source })?;
+
+            let is_last = read < size;
+            if !is_last {
+                undecoded.extend(bytes.drain(end_of_block(&bytes)..));
+            }
+            let (text, defect) = self.decoder.decode(bytes);
+            blocks.push(Block { text, is_last, defect });
+        }
+        Ok(blocks)
+    }
+
+    fn too_long(&self) -> HistoryError {
+        let problem = format!("the line or operation is longer than {LONGEST_LINE_BYTES} bytes");
+        Place { column: LONGEST_LINE_BYTES, ..self.place }.refuse(problem)
+    }
+}
+
+/// Returns the offset after the last newline, or else the offset of the last character, which may be incomplete.
+fn end_of_block(bytes: &[u8]) -> usize {
+    let begins_character = |byte: &u8| !(0x80..0xc0).contains(byte);
+    match memchr::memrchr(b'\n', bytes) {
+        Some(newline) => newline + 1,
+        None => {
+            bytes.len() - 1 - bytes.iter().rev().take(4).position(begins_character).unwrap_or(0)
+        }
+    }
+}
+
+/// Works on the first block in this thread, and on each other block in a thread of its own.
+fn in_parallel<R: Send>(blocks: &[Block], work: impl Fn(&Block) -> R + Sync) -> Vec<R> {
+    std::thread::scope(|scope| {
+        let others = Vec::from_iter(blocks[1..].iter().map(|block| scope.spawn(|| work(block))));
+        let mut results = vec![work(&blocks[0])];
+        for thread in others {
+            results.push(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        results
+    })
+}
