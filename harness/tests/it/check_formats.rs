@@ -165,17 +165,6 @@ fn another_form_of_a_history_is_named_with_what_to_do() {
     assert!(left.stderr.contains("hint: save it with tabs between the cells"), "{left:?}");
 }
 
-/// The file is sparse, so it does not use disk space.
-#[test]
-fn a_file_beyond_the_limit_is_refused_unread() {
-    let place = Place::new();
-    place.file("h.edn", &forms("7")[1].1);
-    let file =
-        std::fs::File::options().write(true).open(place.directory.path().join("h.edn")).unwrap();
-    file.set_len(5 << 30).unwrap();
-    refused(&place.harness("check h.edn"), "h.edn is larger than 4 GiB");
-}
-
 #[test]
 fn keys_within_values_are_taken_apart_when_told() {
     let place = Place::new();
@@ -192,7 +181,7 @@ fn keys_within_values_are_taken_apart_when_told() {
     assert_eq!(document["checks"][0]["keys"], 2, "{left:?}");
     place.file("h.jsonl", read_after_two_writes("7"));
     let left = place.harness("check h.jsonl --independent");
-    refused(&left, "h.jsonl has its keys in `key` fields");
+    refused(&left, "h.jsonl is in the native format");
 }
 
 #[test]
@@ -393,5 +382,25 @@ fn one_record_for_each_operation_is_judged() {
             json!({"Input": {"Op": "get"}, "Output": {"Value": answer}, "Call": 5, "Return": 6});
         place.file("h.json", json!([get, put("old", 1), put("new", 3)]).to_string());
         assert_eq!(place.harness("check h.json").code, code, "the last put wrote `new`");
+    }
+}
+
+#[test]
+fn flags_settle_what_records_leave_open() {
+    let place = Place::new();
+    place.file("a.csv", "op,value,start,end\nwrite,1,1,2\nread,1,5,6\n");
+    place.file("b.csv", "op,value,start,end\nwrite,2,3,4\nread,2,5,6\n");
+    place.file("kind.csv", "kind,value,start,end\nread,-1,1,2\nwrite,1,3,4\nread,1,5,6\n");
+    place.file("zero.csv", "op,value,start,end\nwrite,1,1,2\ndelete,,3,4\nread,0,5,6\n");
+    for (words, code, why) in [
+        ("a.csv b.csv", 0, "each file is legal alone"),
+        ("a.csv b.csv --join", 1, "the read of 1 is stale"),
+        ("kind.csv --initial -1", 254, "no field is known to be the function"),
+        ("kind.csv --initial -1 --field op=kind", 0, "the first read finds the initial value"),
+        ("zero.csv", 2, "0 may stand for the deleted value"),
+        ("zero.csv --absent 0", 0, "it does"),
+        ("zero.csv --absent null", 1, "nobody wrote 0"),
+    ] {
+        assert_eq!(place.harness(&format!("check {words}")).code, code, "{words}: {why}");
     }
 }

@@ -71,11 +71,7 @@ pub(super) fn settle_words(operations: &mut [Operation], notes: &[Notes], given:
             }
             _ => {
                 unknown += 1;
-                Outcome::Info {
-                    index: Some(0),
-                    time: Some(Nanos(0)),
-                    error: Some(text.as_str().into()),
-                }
+                Outcome::Info { index: Some(0), time: Some(Nanos(0)), error: None }
             }
         };
     }

@@ -198,6 +198,7 @@ impl<'a> Records<'a> {
             key: operations.iter().all(|operation| operation.key.is_none()),
             outcome: !self.notes.iter().any(|notes| notes.has_outcome_field),
             answers: answers.peek().is_some() && answers.all(status::is_zero),
+            output_field: !self.notes.iter().any(|notes| notes.has_output),
             arguments: self.options.has_model(),
         };
         self.unknown.check(operations.len(), &gaps).map_err(|problem| (0, problem))?;

@@ -3,7 +3,7 @@
 //! An argument or an answer may be an *envelope*: an object whose fields belong to the record, as `Input` and `Output`
 //! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields have a meaning.
 
-use super::status::Status;
+use super::status::{Status, is_zero};
 use crate::Name;
 use crate::foreign::fields::{Field, FieldName, Title, folded};
 use crate::foreign::json::{self, Object};
@@ -64,7 +64,7 @@ impl<'a> Titles<'a> {
     fn in_input(&mut self, name: &str) -> Option<Field> {
         match self.field(name)? {
             Field::Type => Some(Field::Function),
-            Field::Value => Some(Field::Input),
+            Field::Value | Field::ReadOutput => Some(Field::Input),
             Field::Start | Field::End | Field::TimedOut => None,
             other => Some(other),
         }
@@ -210,7 +210,9 @@ impl Record {
             return Ok(false);
         };
         let unknown_before = self.unknown.len();
-        let has_value = output.keys().any(|name| titles.in_output(name) == Some(Field::Output));
+        let has_value = output
+            .keys()
+            .any(|name| matches!(titles.in_output(name), Some(Field::Output | Field::ReadOutput)));
         for (name, value) in output {
             // A tag such as `value` or `read_ok` only says which variant of an answer this is.
             let is_tag = |tag: &str| {
@@ -218,6 +220,7 @@ impl Record {
                     && (has_value || folded(tag).ends_with("ok") && !tag.starts_with("no"))
             };
             match titles.in_output(&name) {
+                Some(Field::Key) if is_zero(&value) => {}
                 Some(Field::Type) if value.as_str().is_some_and(is_tag) => {}
                 field => self.set(field.map(Title::from), &name, value)?,
             }

@@ -222,8 +222,8 @@ impl Cell<'_> {
 /// Converts the text of a cell. An argument or an answer is JSON if it can be, and otherwise text.
 fn value(field: Field, cell: &str) -> Result<Value, String> {
     // The keys `7` and `007` differ.
-    if (!cell.starts_with(['0', '+', '-']) || cell == "0")
-        && let Ok(number) = cell.parse::<u64>()
+    if (!cell.trim_start_matches('-').starts_with(['0', '+']) || cell == "0")
+        && let Ok(number) = cell.parse::<i64>()
     {
         return Ok(number.into());
     }

@@ -43,7 +43,7 @@ impl Interval {
         {
             return Err(format!(
                 "this operation ends at {}, before its start at {}; take all times from one \
-                 clock, and leave the end empty if there was no answer",
+                 clock, without thousands separators, and leave the end empty if there was no answer",
                 key_text(end_cell),
                 key_text(start_cell)
             ));

@@ -17,6 +17,8 @@ pub(super) struct Gaps {
     pub(super) outcome: bool,
     /// Whether there are reads, and none has an answer.
     pub(super) answers: bool,
+    /// Whether no field is known to be for answers alone.
+    pub(super) output_field: bool,
     /// Whether a user's model may need any field as an argument.
     pub(super) arguments: bool,
 }
@@ -64,8 +66,11 @@ impl UnknownFields {
             // A field that never changes, or identifies its record, sorts the operations into no groups.
             let makes_groups = values.distinct.len() > 1 && values.has_repeats;
             let has_few_groups = makes_groups && values.distinct.len() <= MOST_OUTCOMES;
+            // Updates have no answers, so a second field for answers would have gaps.
+            let has_gaps = is_sparse || values.distinct.contains(&0.into());
+            let may_be_answers = values.count > 0 && (gaps.output_field || has_gaps);
 
-            let (what, meaning) = if gaps.answers && values.count > 0 {
+            let (what, meaning) = if gaps.answers && may_be_answers {
                 ("the answers, which no read has", "result")
             } else if values.has_bad_outcome
                 || gaps.outcome && !gaps.key && (is_sparse || has_few_groups)

@@ -1,13 +1,8 @@
 //! Tests the rules that apply to every format.
 
 use super::{all_said, named, options, read, refused, refused_with};
-use history::{ForeignOptions, Format, Nanos, read_foreign};
+use history::{ForeignOptions, Format, HistoryError, Nanos, read_foreign};
 use serde_json::{Value, json};
-
-fn indexes(text: &str) -> (Vec<u64>, Vec<String>) {
-    let history = read_foreign(text.as_bytes(), &named(Format::Edn, "register")).unwrap();
-    (history.operations.iter().map(|operation| operation.index).collect(), history.warnings)
-}
 
 #[test]
 fn what_only_the_functions_tell_is_marked() {
@@ -38,25 +33,19 @@ fn the_order_of_the_lines_decides() {
 }
 
 #[test]
-fn indexes_are_kept_only_where_all_are_there_and_increase() {
-    let text = "{:process 0, :type :invoke, :f :w, :value 1, :index 5}\n\
-                {:process 1, :type :invoke, :f :w, :value 2, :index 9}\n";
-    assert_eq!(indexes(text), (vec![5, 9], vec![]));
-    assert_eq!(
-        indexes(&text.replace(", :index 5", "").replace(", :index 9", "")).0,
-        [0, 1],
-        "without indexes, the events are numbered from 0"
-    );
-    for odd in [
-        // An index repeats, goes back, or is missing on one of the lines.
-        text.replace(":index 9", ":index 5"),
-        text.replace(":index 9", ":index 2"),
-        text.replace(", :index 9", ""),
-        text.replace(", :index 5", ""),
+fn an_index_is_kept_if_it_increases() {
+    for (first, second, indexes, warnings) in [
+        (":index 5", ":index 9", [5, 9], 0),
+        ("", "", [0, 1], 0),
+        (":index 5", "", [5, 6], 0),
+        (":index 5", ":index 2", [5, 6], 1),
     ] {
-        let (found, warnings) = indexes(&odd);
-        assert_eq!(found, [0, 1], "{odd}");
-        assert!(warnings[0].starts_with("line 2: :index is missing or does not"), "{warnings:?}");
+        let text = format!(
+            "{{:process 0, :type :invoke, :f :w {first}}}\n{{:process 1, :type :invoke, :f :w {second}}}"
+        );
+        let history = read(Format::Edn, &text);
+        assert!(history.operations.iter().map(|operation| operation.index).eq(indexes), "{text}");
+        assert_eq!(history.warnings.len(), warnings, "{text}");
     }
 }
 
@@ -206,16 +195,13 @@ fn the_workload_is_deduced_only_where_one_is_possible() {
             &[("transfer", "{:from 1 :to 2 :amount 1}", "nil"), ("read", "nil", "{1 2}")],
             Some("bank"),
         ),
-        // No workload has `jump` or `withdraw`.
-        (&[("read", "nil", "1"), ("write", "1", "1"), ("jump", "1", "1")], None),
-        (&[("withdraw", "1", "nil")], None),
     ] {
         match (deduced(lines), workload) {
             (Ok(found), Some(workload)) => assert_eq!(found, workload, "{lines:?}"),
             (Err(said), None) => assert!(
                 said.starts_with("line 1: cannot determine the workload: ")
                     && said.ends_with("; name it with --workload")
-                    && said.contains(why_not(lines)),
+                    && said.contains("which fit several workloads or none"),
                 "{lines:?}: {said}"
             ),
             (found, _) => panic!("{lines:?}: {found:?}, expected {workload:?}"),
@@ -257,14 +243,11 @@ fn a_compare_and_set_may_have_its_key_beside_its_values() {
     assert!(read(&text.replace("[1 2]", "1 2").replace("cas", "write")).is_err());
 }
 
-/// Returns the text expected in the error when these functions do not determine the workload.
-fn why_not(lines: &[(&str, &str, &str)]) -> &'static str {
-    let has = |f: &str| lines.iter().any(|line| line.0 == f);
-    match (has("jump"), has("withdraw")) {
-        (true, _) => "no workload has the function `jump`",
-        (_, true) => "no workload has the function `withdraw`",
-        _ => "which fit several workloads or none",
-    }
+#[test]
+fn a_function_that_no_workload_has_is_named_with_its_line() {
+    let text = b"0 :invoke :write 1\n1 :invoke :push 1\n";
+    let error = read_foreign(text, &options(Format::Txt)).unwrap_err();
+    assert!(matches!(error, HistoryError::Function { line: 2, function } if function == "push"));
 }
 
 #[test]
@@ -341,7 +324,7 @@ fn fractions_and_dates_order_the_events() {
     for (earlier, later) in [
         ("9.5", "10.25"),
         ("9.5", "10"),
-        ("0.5", "1e+19"),
+        ("0.5", "1e+18"),
         (r#""9""#, r#""10""#),
         (r#""2024-01-01T00:00:09Z""#, r#""2024-01-01T00:00:09.5Z""#),
         (r#""2024-01-01T05:00:00+05:00""#, r#""2024-01-01 00:00:01""#),
@@ -379,8 +362,9 @@ fn removals_from_a_number_are_not_taken_for_a_set() {
 fn final_reads_are_marked_for_an_unknown_workload_on_request() {
     let text = b"{:process 0, :type :invoke, :f :read, :value nil, :final? true}\n";
     let options = named(Format::Edn, "own");
-    let plain = options.read_until(text, &|| false).unwrap();
-    let marked = options.read_with_final_reads(text, &|| false).unwrap();
+    let plain = read_foreign(text, &options).unwrap();
+    let marked =
+        read_foreign(text, &ForeignOptions { needs_final_reads: true, ..options }).unwrap();
     assert!(plain.operations[0].input.is_null());
     assert_eq!(marked.operations[0].input, "final");
 }

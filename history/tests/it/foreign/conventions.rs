@@ -1,7 +1,7 @@
 //! Tests how the conventions of single tests and tools are read.
 
-use super::{all_said, named, read, refused, refused_with};
-use history::{Format, Order, line_of_event};
+use super::{all_said, line_of, named, read, refused, refused_with};
+use history::{Format, Order};
 
 /// Returns a `history.txt` in which process 0 performs these operations: function, argument and answer.
 fn txt(operations: &[(&str, &str, &str)]) -> String {
@@ -26,7 +26,7 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
     );
     assert_eq!((history.order, history.operations[1].end), (Order::Time, Some(0)));
     assert!(history.warnings[0].contains("no real time"), "{:?}", history.warnings);
-    assert_eq!(line_of_event(text.as_bytes(), Format::Edn, history.operations[1].index), Some(1));
+    assert_eq!(line_of(Format::Edn, text, history.operations[1].index), Some(1));
 
     // Without a process, each operation gets its own.
     let unnamed = r#"[{"type":"ok","value":[["append",1,1]]},{"type":"ok","value":[["r",1,[1]]]}]"#;

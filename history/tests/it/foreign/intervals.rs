@@ -1,7 +1,7 @@
 //! Tests files with one record for each operation, as JSON and as CSV.
 
-use super::{all_said, named, options, read};
-use history::{Format, History, HistoryError, Order, line_of_event, read_foreign};
+use super::{all_said, line_of, named, options, read};
+use history::{Format, History, HistoryError, Order, read_foreign};
 
 const TITLES: &str = "client,op,key,value,result,status,start,end\n";
 const ROWS: &str = "0,write,é,3,,ok,10,20\n1,cas,é,\"[3,4]\",true,ok,15,30\n0,read,é,,4,ok,40,50\n";
@@ -69,8 +69,18 @@ fn json_may_be_flat_or_nested_as_in_porcupine() {
         r#"{"ClientId":1,"Input":{"Op":"CAS","Key":"é","Arg1":3,"Arg2":4},"Call":15,"Output":{"Ok":true},"Return":30}"#,
         r#"{"ClientId":0,"Input":{"Op":"Get","Key":"é","Value":0},"Call":40,"Output":{"Value":4},"Return":50}"#,
     ];
-    for records in [flat, nested] {
-        for text in [records.join("\n"), format!("[\n{}\n]", records.join(",\n"))] {
+    let beside = [
+        r#"{"client":0,"op":"put","key":"é","args":{"value":3},"call":10,"return":20,"result":{"type":"ok"}}"#,
+        r#"{"client":1,"op":"cas","args":{"key":"é","from":3,"to":4},"call":15,"return":30,"result":{"ok":true}}"#,
+        r#"{"client":0,"op":"get","key":"é","args":{},"call":40,"return":50,"result":{"type":"value","value":4}}"#,
+    ];
+    for records in [flat, nested, beside] {
+        for text in [
+            records.join("\n"),
+            format!("[\n{}\n]", records.join(",\n")),
+            format!("[]\n[{}]", records.join("]\n[")),
+            format!(r#"{{"nodes":[1,2],"ops":[{}],"seed":7}}"#, records.join(",")),
+        ] {
             assert_eq!(all_said(&detect_and_read(&text).unwrap()), SAID, "{text}");
         }
     }
@@ -91,6 +101,8 @@ fn only_a_certain_failure_is_a_failure() {
         ("cas,a,\"[1,2]\",false,timeout,1,2", "info -", "false is only the default"),
         ("read,a,,,ok,1,2", "ok null", "an empty cell is an absent value"),
         ("read,a,,,not_found,1,2", "ok null", "that is an answer"),
+        ("read,a,,rejected,ok,1,2", "ok \"rejected\"", "beside a status, an answer is data"),
+        ("read,a,9,ok,,1,2", "ok 9", "the answer is in `value`"),
         ("read,a,,timeout,,1,2", "info -", "nobody wrote this word"),
     ] {
         let history = table(&format!("0,{row}\n1,write,a,9,,,5,6"));
@@ -98,6 +110,13 @@ fn only_a_certain_failure_is_a_failure() {
     }
     let stored = table("0,write,a,timeout,,,1,2\n0,read,a,,timeout,,3,4");
     assert_eq!(all_said(&stored)[1], "0 read a null → ok \"timeout\"", "this word was written");
+    let among_values = table("0,write,a,1,,,1,2\n0,read,a,,1,,3,4\n0,read,a,,done,,5,6");
+    assert_eq!(all_said(&among_values)[2], "0 read a null → ok \"done\"");
+
+    for empty in ["N/A", "NaN", "None", "<nil>", "-", "0"] {
+        let history = detect_and_read(format!("op,value,error,start,end\nwrite,1,{empty},1,2\n"));
+        assert_eq!(all_said(&history.unwrap()), ["0 write - 1 → ok null"], "{empty}");
+    }
 }
 
 #[test]
@@ -106,7 +125,7 @@ fn an_update_happened_if_its_result_or_its_status_says_so() {
         ("true,", "ok null", "an acknowledgement"),
         ("7,", "ok 7", "the argument is repeated"),
         (r#"{"type":"write_ok"},"#, "ok null", "the body of Maelstrom"),
-        ("6,ok", "ok null", "the status decides, and the previous value is no answer"),
+        ("6,ok", "ok null", "the status decides, and the answer never changes"),
     ] {
         let history = table(&format!("0,write,a,7,{result_and_status},1,2"));
         assert_eq!(all_said(&history), [format!("0 write a 7 → {outcome}")], "{why}");
@@ -134,12 +153,24 @@ fn an_answer_for_a_model_is_not_dropped_silently() {
 }
 
 #[test]
-fn an_answer_of_a_read_is_not_dropped_silently() {
-    for (status, warnings, why) in [
-        ("", 1, "the word may be a value that nobody wrote"),
-        ("ok", 1, "the status disagrees"),
-        ("timeout", 0, "the status agrees"),
+fn a_model_gets_the_fields_that_are_not_the_function_the_key_or_the_outcome() {
+    for (input, output, said) in [
+        (r#""From":0,"To":1"#, r#""Ticket":1,"Err":"""#, r#"{"From":0,"To":1} → ok {"Ticket":1}"#),
+        (r#""Value":1"#, r#""Status":"full""#, r#"1 → ok {"Status":"full"}"#),
     ] {
+        let text = format!(
+            r#"{{"Input":{{"Op":"move","Key":"a",{input}}},"Output":{{{output}}},"Call":1,"Return":2}}"#
+        );
+        let history = read_foreign(text.as_bytes(), &named(Format::Records, "model")).unwrap();
+        assert_eq!(all_said(&history), [format!("0 move a {said}")]);
+    }
+}
+
+#[test]
+fn an_answer_of_a_read_is_not_dropped_silently() {
+    for (status, warnings, why) in
+        [("", 1, "the word may be a value that nobody wrote"), ("timeout", 0, "the status agrees")]
+    {
         let history = table(&format!("0,read,a,,pending,{status},1,2\n0,write,a,7,,ok,3,4"));
 
         assert_eq!(all_said(&history)[0], "0 read a null → info -", "{why}");
@@ -189,9 +220,11 @@ fn spaces_belong_to_a_value_unless_they_are_padding() {
 }
 
 #[test]
-fn go_spells_an_absent_value_in_two_ways() {
+fn go_spells_an_absent_value_in_three_ways() {
     let write = r#"{"Input":{"Op":"put","Value":"x"},"Call":5,"Return":6}"#;
-    for output in [r#"{"Value":""}"#, r#"{"Value":0,"Exists":false,"Ok":false}"#] {
+    for output in
+        [r#"{"Value":""}"#, r#"{"Value":0,"Exists":false,"Ok":false}"#, r#"{"Status":"ok"}"#]
+    {
         let read = format!(r#"{{"Input":{{"Op":"get"}},"Output":{output},"Call":1,"Return":2}}"#);
         let history = detect_and_read(format!("{read}\n{write}")).unwrap();
         assert_eq!(all_said(&history)[0], "0 read - null → ok null", "{output}");
@@ -220,7 +253,8 @@ fn times_keep_every_digit() {
 fn operations_share_a_process_only_if_one_ended_before_the_other() {
     for (first, second, shares, why) in [
         (",1,2", ",3,4", true, "one follows the other"),
-        (",1,3", ",3,4", false, "equal times are concurrent"),
+        (",1,3", ",3,4", true, "the client is sequential, and the starts give the order"),
+        (",3,3", ",3,4", false, "equal starts are concurrent"),
         (",1,9", ",3,4", false, "they overlap"),
         ("timeout,1,2", ",3,4", false, "the first may still be running"),
     ] {
@@ -228,6 +262,8 @@ fn operations_share_a_process_only_if_one_ended_before_the_other() {
         let processes = Vec::from_iter(history.operations.iter().map(|it| it.process.to_string()));
         assert_eq!(processes, ["c7", if shares { "c7" } else { "c8" }], "{why}");
     }
+    let pipelined = table("0,write,a,1,,,1,3\n0,write,a,2,,,3,9\n0,write,a,3,,,4,5").operations;
+    assert_ne!(pipelined[0].process, pipelined[1].process, "this client is not sequential");
     let lock = table("0,acquire,a,,,,1,3\n0,release,a,,,,3,4");
     assert_eq!(lock.operations[0].process, lock.operations[1].process, "the holder releases");
 }
@@ -238,8 +274,10 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,write,a,1,,,9,8", "before its start"),
         ("0,write,a,1,,,,8", "needs its start"),
         ("0,write,a,1,,,01/02/2024 10:00,", "is not a time"),
+        ("0,write,a,1,,,2016-12-31T23:59:60.1Z,", "leap second"),
+        ("0,write,a,1.0,,,3,4", "would be one value"),
         ("0,write,a,1,,,1.7E+18,", "with all its digits"),
-        ("0,write,a,1,,,900,\"1,200\"", "thousands separator"),
+        ("0,write,a,1,,,\"1,100\",\"1,200\"", "thousands separator"),
         ("0,write,a,1,,,2024-05-01T10:00:00Z,", "cannot be compared"),
         ("0,write,a,1,,503,3,4", "`503` is not an outcome"),
         ("0,write,a,1,connection refused,,3,4", "`connection refused` is not an outcome"),
@@ -248,7 +286,7 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,write,a,{},not_ok,,3,4", "`not_ok` is not an outcome"),
         ("0,enqueue,a,1,STORED,,3,4", "`STORED` is not an outcome"),
         ("0, write, a, x,,, 3, 4", "may be padding"),
-        ("0,read,a,, ,,3,4", "only in the spaces"),
+        ("0,read,a,, ,,3,4", "only in its spaces"),
         ("0,write,a,1,false,,3,4", "can mean several things"),
         ("0,write,,1,,,3,4", "has no key"),
         ("0,1,a,1,,,3,4", "write its name"),
@@ -258,7 +296,7 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,cas,a,[1,2],true,,3,4", "has 9 cells"),
         ("0,read,a,1,3,4", "has 6 cells"),
         ("0,write,a,\"1,,,3,4", "never closed"),
-        ("0,acquire,a,,,,1,4", "need a `client`"),
+        ("0,acquire,a,,,,1,4", "needs a `client`"),
     ] {
         let error = detect_and_read(format!("{TITLES}0,write,a,1,,,1,2\n{row}\n")).unwrap_err();
         let error = error.to_string();
@@ -266,14 +304,19 @@ fn what_could_be_misread_is_refused_with_its_line() {
     }
     for (text, problem) in [
         ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
-        ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "no read has an answer"),
+        ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "which no read has"),
         ("op;value;result;start;end\nwrite;1,500;;1;2\nread;;1500;3;4\n", "the same format"),
-        ("op,value,start,end\nwrite,x ,1,2\nread,x,3,4\n", "only in the spaces"),
+        ("op,value,start,end\nwrite,x ,1,2\nread,x,3,4\n", "only in its spaces"),
         (
             r#"{"Input":{"op":"cas","old":1,"new":2},"Output":{"ok":true,"result":false},"Call":1,"Return":2}"#,
             "keep only the field that says whether it swapped",
         ),
-        ("op,value,start,call,end\nwrite,1,1,1,2\n", "`call` means the same"),
+        (
+            r#"[{"op":"w","v":1,"k":1,"call":1,"end":2},{"op":"w","v":1,"call":1,"end":2}]"#,
+            "record 2",
+        ),
+        (r#"{"a":[{"op":"w","v":1,"end":2,"call":1}],"b":[{"op":"w","end":2}]}"#, "a second array"),
+        ("op,value,start,call,end\nwrite,1,1,0,2\n", "`call` means the same"),
         ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
         (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
     ] {
@@ -290,14 +333,8 @@ fn clients_and_keys_keep_their_names() {
 }
 
 #[test]
-fn an_ignored_column_is_named() {
-    let history = detect_and_read("op,value,start,end,row\nwrite,1,1,2,a\n").unwrap();
-    assert!(history.warnings[0].contains("`row`"), "it may be the key: {:?}", history.warnings);
-}
-
-#[test]
-fn an_event_has_the_line_of_its_row() {
+fn an_operation_has_the_line_of_its_row() {
     let text = format!("{TITLES}0,read,a,,1,,5,6\n1,write,a,1,,,1,9\n");
-    let lines = [0, 1, 2, 3].map(|index| line_of_event(text.as_bytes(), Format::Txt, index));
-    assert_eq!(lines, [3, 2, 2, 3].map(Some), "the write on line 3 encloses the read on line 2");
+    let lines = [0, 1].map(|index| line_of(Format::Txt, &text, index));
+    assert_eq!(lines, [Some(3), Some(2)], "the write on line 3 begins before the read on line 2");
 }

@@ -6,11 +6,13 @@
 mod assembling;
 mod conventions;
 mod detecting;
+mod flags;
 mod intervals;
 mod notation;
 mod reading;
 mod real;
 mod saved;
+mod streaming;
 mod unrecognised;
 
 use history::{ForeignOptions, Format, History, Operation, Outcome, Process, read_foreign};
@@ -26,6 +28,10 @@ fn named(format: Format, workload: &str) -> ForeignOptions {
 
 fn read(format: Format, text: &str) -> History {
     read_foreign(text.as_bytes(), &options(format)).unwrap()
+}
+
+fn line_of(format: Format, text: impl AsRef<[u8]>, index: u64) -> Option<u64> {
+    history::line_of_operation(text.as_ref(), &options(format), index)
 }
 
 fn refused(format: Format, text: &str) -> String {

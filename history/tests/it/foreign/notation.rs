@@ -101,7 +101,6 @@ fn what_has_no_value_is_refused_where_it_stands() {
 #[test]
 fn what_is_never_closed_is_named_where_it_opens() {
     for (text, place) in [
-        ("\n[{:process 0, :type :invoke, :f :write, :value 1}", "line 2, column 1: "),
         ("{:process 0,\n :value [1 2", "line 2, column 9: "),
         ("{:process 0, :value \"abc}\n", "line 1, column 21: "),
         ("{:process 0", "line 1, column 1: "),

@@ -1,6 +1,6 @@
 //! Tests how each format's operations are parsed, and how malformed ones are refused.
 
-use super::{all_said, options, read, refused};
+use super::{all_said, line_of, options, read, refused};
 use history::{Format, Order, read_foreign};
 use serde_json::json;
 
@@ -33,6 +33,7 @@ fn edn_refuses_what_is_no_operation() {
         (format!("[{op}]\n{op}"), "line 2, column 1: ", "unexpected text after"),
         (format!("[{op}]\n[{op}]"), "line 2, column 1: ", "one vector or list"),
         (format!("[{op} 3]"), "line 1, column 51: ", "expected an operation"),
+        (format!("[{op}"), "line 1, column 50: ", "never closed"),
         (format!("{op} ]"), "line 1, column 50: ", "`]` where a value"),
         ("{:type :invoke, :f :read}".to_owned(), "line 1, column 1: ", "needs :process"),
         (op.replace("0", "nil"), "line 1, column 1: ", "needs :process"),
@@ -267,6 +268,8 @@ fn elle_is_an_array_or_one_object_a_line() {
         format!("[{}]", ops.join(",")),
         format!("\u{feff} [\r\n{}\r\n]\n", ops.join(",\r\n")),
         format!("{}\n", ops.join("\n")),
+        format!("[]\n[{}]\n[{}]\n", ops[..2].join(","), ops[2]),
+        format!(r#"{{"nodes":[{{"id":1}}],"history":[{}],"seed":7}}"#, ops.join(",")),
     ] {
         let history = read(Format::Elle, &text);
         let expected = r#"0 txn - [["append",1,2],["r",1,null]] → ok [["append",1,2],["r",1,[2]]]"#;
@@ -338,16 +341,16 @@ fn elle_goes_by_times_where_they_go_back() {
 fn elle_refuses_what_json_readers_forgive() {
     let op = r#"{"process":0,"type":"invoke","f":"write","value":1}"#;
     for (text, said) in [
-        (op.replace("1}", "1,\"value\":2}"), "line 1, column 58: the field `value` appears twice"),
-        (op.replace(":1}", ":{\"a\":1,\n\"a\":2}}"), "line 2, column 3: the field `a` appears"),
+        (op.replace("1}", "1,\"value\":2}"), "line 1, column 1: the field `value` appears twice"),
+        (op.replace(":1}", ":{\"a\":1,\n\"a\":2}}"), "line 1, column 1: the field `a` appears"),
         (format!("[{op},\n{op} {op}]"), "line 2, column 53: expected `,` or `]`"),
         (format!("[{op},\n"), "line 2, column 1: the input ends within its array"),
-        (format!("[{op}"), "line 1, column 53: expected `,` or `]`"),
-        (format!("[{op}] x"), "line 1, column 55: unexpected text after the array"),
+        (format!("[{op}"), "line 1, column 53: the input ends within its array"),
+        (format!("[{op}] x"), "line 1, column 55: expected an operation"),
         (format!("[{op}, 3]"), "line 1, column 55: expected an operation"),
         (op.replace("1}", "[1}"), "line 1, column 52: expected `,` or `]`"),
         (op.replace("1}", "tru}"), "line 1, column 53: expected ident"),
-        ("[]".to_owned(), "line 1, column 3: there is no operation"),
+        ("[]".to_owned(), "line 1, column 1: there is no operation"),
     ] {
         let found = refused(Format::Elle, &text);
         assert!(found.starts_with(said), "{text}: {found}");
@@ -436,15 +439,15 @@ fn an_odd_answer_does_not_hide_the_workload() {
 }
 
 #[test]
-fn the_line_of_an_event_is_found_by_its_index() {
+fn the_line_of_an_operation_is_found_by_its_index() {
     let event = r#"{"index":7,"time":1,"process":0,"type":"invoke","f":"read"}"#;
     let jsonl = format!("{{\"history\":1,\"workload\":\"kv\"}}\n\n{event}\n");
     for (format, text, index) in [
         (Format::Jsonl, &*jsonl, 7),
-        (Format::Edn, "; a comment\n\n{:index 7, :process 0, :type :invoke, :f :read}\n", 7),
+        (Format::Edn, "; a comment\n\n{:index 7, :process 0, :type :invoke, :f :write}\n", 7),
         // This format has no indexes, so events are numbered from 0.
-        (Format::Txt, "0 :invoke :read nil\n\n1 :invoke :read nil\n", 1),
+        (Format::Txt, "0 :invoke :read nil\n\n1 :invoke :write 1\n", 1),
     ] {
-        assert_eq!(history::line_of_event(text.as_bytes(), format, index), Some(3), "{text}");
+        assert_eq!(line_of(format, text, index), Some(3), "{text}");
     }
 }

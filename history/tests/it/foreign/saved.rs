@@ -1,8 +1,8 @@
 //! Tests histories that an editor, a spreadsheet or a web page saved in another form. Each is read as the same history,
 //! or refused with its cause.
 
-use super::{all_said, options, read, refused};
-use history::{Format, HistoryError, Unrecognised, line_of_event, read_foreign};
+use super::{all_said, line_of, options, read, refused};
+use history::{Format, HistoryError, Unrecognised, read_foreign};
 
 /// A write and a read of its value, in the formats whose lines differ most.
 const HISTORIES: [(Format, &str); 5] = [
@@ -83,7 +83,7 @@ fn no_two_bytes_of_a_latin1_table_become_one_value() {
         let bytes = table(&[b'a', byte, b'z'], b"");
         let history = read_foreign(&bytes, &options(Format::Csv)).unwrap();
         values.insert(all_said(&history).remove(0));
-        assert_eq!(line_of_event(&bytes, Format::Csv, 2), Some(3), "the read is in line 3");
+        assert_eq!(line_of(Format::Csv, &bytes, 2), Some(3), "the read is in line 3");
     }
     assert_eq!(values.len(), 128);
 }

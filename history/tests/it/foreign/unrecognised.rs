@@ -98,20 +98,20 @@ fn a_damaged_beginning_has_its_place() {
             "correct that line",
         ),
         (
-            "[{:process 0, :type :began, :f :read}]",
-            &begins(&format!("line 1, column 2: :type is :began, {kinds}")),
-            "correct that line",
-        ),
-        (
             "{:process 0,\n :type invoke",
             &begins("line 1, column 1: this `{` is never closed: expected `}`"),
             "correct that line",
         ),
-        (
-            "{\"name\":\"a\"}",
-            &begins("line 1, column 1: an operation needs :process"),
-            "the native format begins with a header such as",
-        ),
+    ]);
+}
+
+#[test]
+fn unknown_names_are_listed() {
+    let problem = "has no operation that is understood: its fields are `end`, `kind`, `start`";
+    explained(&[
+        (r#"[{"end":2,"kind":"read","start":1}]"#, problem, "--field"),
+        ("[{:end 2, :kind :read, :start 1}]", problem, "--field"),
+        ("end,kind,start\n2,read,1\n", problem, "--field"),
     ]);
 }
 

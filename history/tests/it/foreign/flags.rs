@@ -1,0 +1,137 @@
+//! Tests what a file leaves in doubt, and the options that settle it.
+
+use super::{all_said, options};
+use history::{ForeignOptions, Format, History, HistoryError, read_foreign};
+use serde_json::json;
+
+/// Reads a text with the arguments of `--field`, which spaces separate.
+fn with_fields(text: &str, fields: &str) -> Result<History, HistoryError> {
+    let fields = Vec::from_iter(fields.split_whitespace().map(|field| field.parse().unwrap()));
+    let format = Format::detect_with(text.as_bytes(), &fields).ok_or(HistoryError::Empty)?;
+    read_foreign(text.as_bytes(), &ForeignOptions { fields, ..options(format) })
+}
+
+/// Returns a table in which one client performs the rows one after another. Spaces separate the rows.
+fn table(titles: &str, rows: &str) -> String {
+    let timed = rows.split(' ').zip(1..).map(|(row, time)| format!("0,{row},{time}0,{time}5\n"));
+    format!("client,{titles},start,end\n{}", String::from_iter(timed))
+}
+
+#[test]
+fn a_doubt_is_refused_until_a_field_is_named() {
+    for (titles, rows, field, last) in [
+        ("kind,value", "write,1", "op=kind", "write - 1 → ok null"),
+        ("op,key", "add,5 remove,5", "value=key", "remove - 5 → ok null"),
+        ("op,value,account", "write,1,a write,2,b read,1,a", "key=account", "read a null → ok 1"),
+        ("op,value,node", "write,1,a write,2,b read,2,a", "ignore=node", "read - null → ok 2"),
+        ("op,value,state", "write,1,ok write,2,aborted", "status=state", "write - 2 → fail -"),
+        (
+            "op,key,value,done",
+            "write,a,1,true write,a,2,false",
+            "status=done",
+            "write a 2 → info -",
+        ),
+        ("op,value,note", "write,1, write,2,reset", "error=note", "write - 2 → info reset"),
+        ("op,value,got", "write,1, read,0,1", "result=got", "read - null → ok 1"),
+        ("op,value,status,timeout", "write,1,ok,1", "ignore=timeout", "write - 1 → ok null"),
+        ("op,value,status,err", "write,1,ok,0.1", "ignore=err", "write - 1 → ok null"),
+        ("op,value,old", "write,1, write,2,1", "ignore=old", "write - 2 → ok null"),
+        // The answers of updates are data.
+        (
+            "op,value,result,ok",
+            "write,5,,ok write,6,5,ok",
+            "read-result=result",
+            "write - 6 → ok null",
+        ),
+        (
+            "op,value,result,ok",
+            "add,1,1,ok add,1,2,ok read,,2,ok",
+            "read-result=result",
+            "read - null → ok 2",
+        ),
+        ("op,value,result,ok", "enqueue,1,false,ok", "read-result=result", "enqueue - 1 → ok null"),
+        ("op,value,result,ok", "write,1,rejected,ok", "read-result=result", "write - 1 → ok null"),
+        (
+            "op,value,result",
+            "add,5,true remove,5,true remove,5,true",
+            "read-result=result",
+            "remove - 5 → ok null",
+        ),
+        (
+            "op,value,found",
+            "write,1, delete,,true delete,,false",
+            "ignore=found",
+            "delete - null → ok null",
+        ),
+        // An object may be an envelope or a value.
+        (
+            "op,value,result",
+            r#"write,{"v":1}, read,,{"v":1}"#,
+            "read-result=result",
+            r#"read - null → ok {"v":1}"#,
+        ),
+        (
+            "op,value,result",
+            r#"write,1, read,,"{""value"":1,""age"":2}""#,
+            "ignore=age",
+            "read - null → ok 1",
+        ),
+    ] {
+        let text = table(titles, rows);
+        assert!(with_fields(&text, "").is_err(), "{text}");
+        let history = with_fields(&text, field).unwrap();
+        assert_eq!(all_said(&history).pop().unwrap(), format!("0 {last}"), "{text}");
+    }
+}
+
+#[test]
+fn a_field_that_cannot_matter_is_only_listed() {
+    for (titles, rows, why) in [
+        ("op,value,id", "write,1,7 read,1,8 read,1,9", "no value repeats"),
+        ("op,value,run", "write,1,7 read,1,7", "the value never changes"),
+        (
+            "op,key,value,ok,node",
+            "write,a,1,ok,x read,a,1,ok,y read,a,1,ok,x",
+            "nothing is missing",
+        ),
+    ] {
+        let history = with_fields(&table(titles, rows), "").unwrap();
+        assert_eq!(history.warnings.len(), 1, "{why}");
+    }
+}
+
+#[test]
+fn the_fields_of_events_can_be_named() {
+    let edn = "{:who 0, :phase :invoke, :do :write, :row :a, :value 1}";
+    let json = r#"{"who":0,"phase":"invoke","do":"write","row":"a","value":1}"#;
+    for text in [edn, json] {
+        let history = with_fields(text, "client=who status=phase op=do key=row").unwrap();
+        assert_eq!(all_said(&history), ["0 write a 1 → open"]);
+        assert!(with_fields(text, "client=who status=phase op=do key=rwo").is_err());
+    }
+}
+
+#[test]
+fn a_word_for_an_absent_value_becomes_null() {
+    let csv = table("op,value", "read,0 write,1");
+    let txt = "0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 1\n";
+    for (format, text) in [(Format::Csv, &*csv), (Format::Txt, txt)] {
+        let options =
+            ForeignOptions { absent: Some(json!(0)), initial: Some(json!(0)), ..options(format) };
+        let history = read_foreign(text.as_bytes(), &options).unwrap();
+        assert_eq!(all_said(&history)[0], "0 read - null → ok null");
+        assert!(history.header.initial.is_null() && !history.absent_assumed);
+    }
+}
+
+#[test]
+fn a_promise_about_sessions_needs_the_order_of_each_client() {
+    for (text, is_read) in [
+        ("client,op,value,start,end\n0,write,1,1,2\n0,read,1,2,3\n", true),
+        ("client,op,value,start,end\n0,write,1,1,3\n0,read,1,2,4\n", false),
+        ("op,value,start,end\nwrite,1,1,2\nread,1,3,4\n", false),
+    ] {
+        let options = ForeignOptions { needs_sessions: true, ..options(Format::Csv) };
+        assert_eq!(read_foreign(text.as_bytes(), &options).is_ok(), is_read, "{text}");
+    }
+}
