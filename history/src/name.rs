@@ -63,7 +63,6 @@ fn last_bytes(text: &[u8]) -> u64 {
 pub fn key_text(value: &Value) -> String {
     match value {
         Value::String(text) if !is_text_of_another(text) => text.clone(),
-        Value::Number(number) => number.to_string(),
         other => value_text(other),
     }
 }
@@ -163,6 +162,15 @@ pub(crate) struct NameInterner {
 impl NameInterner {
     pub(crate) fn new() -> Self {
         Self { all: HashSet::new(), memo: vec![None; MEMO_SLOTS] }
+    }
+
+    /// Returns the shared name with the [`key_text`] of a value.
+    pub(crate) fn intern_key(&mut self, key: &Value) -> Name {
+        match (key.as_i64(), key.as_str()) {
+            (Some(number), _) => self.intern(itoa::Buffer::new().format(number)),
+            (_, Some(text)) if !is_text_of_another(text) => self.intern(text),
+            _ => self.intern(&value_text(key)),
+        }
     }
 
     /// Returns the shared name with this text. Creates it if it is new.

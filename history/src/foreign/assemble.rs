@@ -90,7 +90,8 @@ impl<'a> Events<'a> {
         match format {
             Format::Txt | Format::Log => {
                 let parse = if format == Format::Txt { txt::parse } else { log::parse };
-                source.parse(&|block, progress| parse(block, progress, options), add)?;
+                source
+                    .parse(&|block, progress, names| parse(block, progress, names, options), add)?;
             }
             Format::Awdit | Format::IsoVista => {
                 for event in sessions::read(source, format, &mut next_session)? {
@@ -98,8 +99,7 @@ impl<'a> Events<'a> {
                 }
             }
             Format::Elle => {
-                let parse = |block: &_, progress: &mut _| {
-                    let names = &mut NameInterner::new();
+                let parse = |block: &_, progress: &mut _, names: &mut _| {
                     json::parse(block, progress, &options.fields, |object| {
                         let mut fields = EventFields::default();
                         for (name, text) in object.0 {
@@ -111,8 +111,7 @@ impl<'a> Events<'a> {
                 source.parse(&parse, add)?;
             }
             _ => {
-                let parse = |block: &_, progress: &mut _| {
-                    let names = &mut NameInterner::new();
+                let parse = |block: &_, progress: &mut _, names: &mut _| {
                     let marks_sets = options.has_model();
                     jepsen::parse(block, progress, &options.fields, marks_sets, |fields| {
                         convert(fields, names)
@@ -137,7 +136,9 @@ impl<'a> Events<'a> {
             self.waiting.push(event);
             return Ok(());
         }
-        self.pair_waiting()?;
+        if !self.waiting.is_empty() {
+            self.pair_waiting()?;
+        }
         self.pair(event)
     }
 

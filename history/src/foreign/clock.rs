@@ -44,10 +44,16 @@ impl Time {
 }
 
 /// Parses a time. `unit` is the number of nanoseconds in one unit of a number, if that is known.
+#[inline]
 pub(super) fn parse(value: &Value, unit: Option<i128>) -> Result<Time, String> {
-    if let (Some(whole), None) = (value.as_i64(), unit) {
-        return Ok(Time { whole, billionths: 0, notation: Notation::Number });
+    let notation = if unit.is_some() { Notation::NumberWithUnit } else { Notation::Number };
+    match value.as_i64().and_then(|whole| whole.checked_mul(unit.unwrap_or(1) as i64)) {
+        Some(whole) => Ok(Time { whole, billionths: 0, notation }),
+        None => parse_text(value, unit),
     }
+}
+
+fn parse_text(value: &Value, unit: Option<i128>) -> Result<Time, String> {
     let text = value.as_str().map_or_else(|| value_text(value).into(), std::borrow::Cow::from);
     let text = text.trim();
     if text.split(':').nth(2).is_some_and(|seconds| seconds.starts_with("60")) {

@@ -55,7 +55,18 @@ impl<'a> Reader<'a> {
 
     /// Skips whitespace and comments. Returns the next byte without consuming it, or `None` at the
     /// end.
+    #[inline(always)]
     pub(super) fn skip_to_next(&mut self) -> Read<Option<u8>> {
+        while self.peek().is_some_and(is_blank) {
+            self.at += 1;
+        }
+        match self.peek() {
+            Some(b';' | b'#') => self.skip_comments(),
+            other => Ok(other),
+        }
+    }
+
+    fn skip_comments(&mut self) -> Read<Option<u8>> {
         loop {
             match self.peek() {
                 Some(byte) if is_blank(byte) => self.at += 1,
@@ -147,15 +158,26 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Reads the value at the current offset. A keyword is not copied.
-    #[inline]
+    /// Reads the value at the current offset. Keywords, small numbers and nil take a short cut, as they are most of a
+    /// history.
+    #[inline(always)]
     fn cell(&mut self) -> Read<Cell<'a>> {
-        match self.text.as_bytes()[self.at..] {
+        let at = self.at;
+        let token = self.token();
+        match token.as_bytes() {
             [b':', letter, ..] if letter.is_ascii_alphabetic() => {
-                Ok(Cell::Word(&self.token()[1..]))
+                return Ok(Cell::Word(&token[1..]));
             }
-            _ => self.value().map(Cell::Value),
+            b"nil" => return Ok(Cell::Value(Value::Null)),
+            [b'0'] | [b'1'..=b'9', ..] => {
+                if let Ok(number) = token.parse::<u64>() {
+                    return Ok(Cell::Value(number.into()));
+                }
+            }
+            _ => {}
         }
+        self.at = at;
+        self.value().map(Cell::Value)
     }
 
     fn peek(&self) -> Option<u8> {
@@ -163,9 +185,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the text up to the next delimiter.
+    #[inline(always)]
     fn token(&mut self) -> &'a str {
         let rest = &self.text[self.at..];
-        let end = rest.bytes().position(is_delimiter).unwrap_or(rest.len());
+        let end = rest.bytes().position(|byte| DELIMITERS[usize::from(byte)]).unwrap_or(rest.len());
         self.at += end;
         &rest[..end]
     }
@@ -179,7 +202,7 @@ impl<'a> Reader<'a> {
             match self.skip_to_next()? {
                 Some(byte) if byte == close => break,
                 None => return Err(self.unclosed(open, close)),
-                Some(_) => items.push(self.value()?),
+                Some(_) => items.push(self.cell()?.into_value()),
             }
         }
         self.advance();
@@ -343,10 +366,18 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn is_blank(byte: u8) -> bool {
+const fn is_blank(byte: u8) -> bool {
     matches!(byte, b' ' | b',' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c)
 }
 
-fn is_delimiter(byte: u8) -> bool {
-    is_blank(byte) || matches!(byte, b'(' | b')' | b'[' | b']' | b'{' | b'}' | b'"' | b';')
-}
+/// Whether each byte ends a token.
+static DELIMITERS: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < 128 {
+        let is_mark = matches!(byte, b'(' | b')' | b'[' | b']' | b'{' | b'}' | b'"' | b';');
+        table[byte as usize] = is_mark || is_blank(byte);
+        byte += 1;
+    }
+    table
+};

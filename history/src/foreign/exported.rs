@@ -60,8 +60,7 @@ pub(super) fn read(
     let header: Header = serde_json::from_value(settings.into())
         .map_err(|error| Place::START.refuse(format!("in :harness, {error}")))?;
 
-    let parse = |block: &_, progress: &mut _| {
-        let names = &mut NameInterner::new();
+    let parse = |block: &_, progress: &mut _, names: &mut _| {
         jepsen::parse(block, progress, &[], false, |fields| match fields.take_rare("initial?") {
             Some(_) => Ok(None),
             None => event(fields, names, has_pairs).map(Some),

@@ -185,10 +185,16 @@ pub(super) fn plain_string(json: &str) -> Option<&str> {
 }
 
 /// Converts the text of a value.
+#[inline]
 pub(super) fn value(json: &str) -> Result<Value, String> {
-    if let Ok(number) = json.parse::<i64>() {
-        return Ok(number.into());
+    match json.parse::<i64>() {
+        Ok(number) => Ok(number.into()),
+        Err(_) if json == "null" => Ok(Value::Null),
+        Err(_) => any_value(json),
     }
+}
+
+fn any_value(json: &str) -> Result<Value, String> {
     let wrapped = exact::wrap_inexact_numbers(json);
     let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(json))
         .map_err(|error| describe(&error))?;

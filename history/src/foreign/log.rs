@@ -33,9 +33,9 @@ const LOGGERS: [&str; 4] = ["- jepsen.util ", "jepsen.util: ", "- jepsen.print "
 pub(super) fn parse(
     block: &Block,
     progress: &mut Progress<bool, RawEvent>,
+    names: &mut NameInterner,
     options: &ForeignOptions,
 ) -> Result<(), SyntaxError> {
-    let names = &mut NameInterner::new();
     let text = block.whole_lines();
     for line in lines(text) {
         let Some(operation_text) = operation(line.text) else { continue };

@@ -8,7 +8,7 @@ use super::fields::{FieldName, event_name, names_key};
 use super::scalar::shortened;
 use super::{ForeignOptions, Format, MISMATCH, json};
 use crate::name::NameInterner;
-use crate::{Kind, Name, Nanos, key_text, normalize_numbers, sets, value_text};
+use crate::{Kind, Name, Nanos, normalize_numbers, sets, value_text};
 use serde_json::{Value, json};
 
 /// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
@@ -78,6 +78,7 @@ impl<'a> Cell<'a> {
     }
 
     /// Returns a string as it is, and any other value but null as JSON.
+    #[inline]
     fn into_name(self, names: &mut NameInterner) -> Option<Name> {
         match self.as_str() {
             Some(text) => Some(names.intern(text)),
@@ -106,6 +107,7 @@ impl<'a> EventFields<'a> {
     const RARE: [&'static str; 6] =
         ["node", "final?", "seek-to-beginning?", "rebalance-log", "marks", "initial?"];
 
+    #[inline(always)]
     pub(super) fn set(
         &mut self,
         fields: &[FieldName],
@@ -134,12 +136,14 @@ impl<'a> EventFields<'a> {
         }
     }
 
+    #[inline]
     pub(super) fn take_rare(&mut self, name: &str) -> Option<Value> {
         let position = self.rare.iter().position(|(found, _)| *found == name)?;
         Some(self.rare.swap_remove(position).1.into_value())
     }
 
     /// Takes the event out of the fields. The error says what is missing or wrong.
+    #[inline]
     pub(super) fn event(&mut self, names: &mut NameInterner) -> Result<RawEvent, String> {
         let shown = |cell: Cell<'_>| shortened(&cell.into_value().to_string()).to_owned();
         let kind = match self.kind.take() {
@@ -223,6 +227,7 @@ impl RawEvent {
     }
 
     /// Converts the conventions of other tools to those of this project.
+    #[inline]
     pub(super) fn normalized(
         mut self,
         format: Format,
@@ -282,13 +287,13 @@ impl RawEvent {
             return Ok(());
         }
         let (key, value) = match self.value.as_array_mut().map(Vec::as_mut_slice) {
-            Some([key, value]) => (key_text(key), value.take()),
+            Some([key, value]) => (names.intern_key(key), value.take()),
             Some([key, old, new]) if self.f.as_deref() == Some("cas") => {
-                (key_text(key), json!([old, new]))
+                (names.intern_key(key), json!([old, new]))
             }
             _ => return Err("with --independent a value is a pair, [key value]"),
         };
-        self.key = Some(names.intern(&key));
+        self.key = Some(key);
         self.value = value;
         Ok(())
     }

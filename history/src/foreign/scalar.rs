@@ -8,11 +8,6 @@ use serde_json::Value;
 
 /// Parses a token that is not a collection, a string or a character.
 pub(super) fn atom(token: &str) -> Result<Value, String> {
-    if !token.starts_with(['0', '+'])
-        && let Ok(natural) = token.parse::<u64>()
-    {
-        return Ok(natural.into());
-    }
     let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
     if unsigned.starts_with(|first: char| first.is_ascii_digit()) {
         return number(token).ok_or_else(|| format!("`{}` is not a number", shortened(token)));

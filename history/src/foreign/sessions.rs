@@ -44,7 +44,7 @@ pub(super) fn read(
     // The position in `transactions` of each pair of a session and a transaction number.
     let mut positions = HashMap::new();
     let mut current_transaction = 0;
-    source.parse(&|block, progress| parse(block, progress, format), |place, entry| {
+    source.parse(&|block, progress, _| parse(block, progress, format), |place, entry| {
         match entry {
             Entry::NextTransaction => current_transaction += 1,
             Entry::NextSession => *next_session += 1,

@@ -6,11 +6,12 @@
 
 use super::text::{Place, SyntaxError};
 use crate::encoding::BlockDecoder;
+use crate::name::NameInterner;
 use crate::{HistoryError, LONGEST_LINE_BYTES};
 use std::io::Read;
 
 /// The size of a block. Small enough that a parsed block fits in one core's cache.
-const BLOCK_BYTES: usize = 256 << 10;
+const BLOCK_BYTES: usize = 128 << 10;
 /// The size of the first block, which must hold the titles of a table.
 pub(super) const FIRST_BLOCK_BYTES: usize = 1 << 20;
 const LONGEST_BYTES: usize = LONGEST_LINE_BYTES as usize;
@@ -43,7 +44,29 @@ pub(super) struct Progress<S, T> {
     pub(super) items: Vec<(usize, T)>,
 }
 
-type Parser<'a, S, T> = &'a (dyn Fn(&Block, &mut Progress<S, T>) -> Result<(), SyntaxError> + Sync);
+type Parser<'a, S, T> =
+    &'a (dyn Fn(&Block, &mut Progress<S, T>, &mut NameInterner) -> Result<(), SyntaxError> + Sync);
+
+/// What one thread works with. The buffer of items and the names are kept from block to block.
+struct Worker<S, T> {
+    progress: Progress<S, T>,
+    names: NameInterner,
+    result: Result<(), SyntaxError>,
+}
+
+impl<S: Clone + Default, T> Worker<S, T> {
+    fn new() -> Self {
+        let progress = Progress { at: 0, state: S::default(), items: Vec::new() };
+        Self { progress, names: NameInterner::new(), result: Ok(()) }
+    }
+
+    fn parse(&mut self, parser: Parser<'_, S, T>, block: &Block, state: &S) {
+        self.progress.at = 0;
+        self.progress.state.clone_from(state);
+        self.progress.items.clear();
+        self.result = parser(block, &mut self.progress, &mut self.names);
+    }
+}
 
 /// An input that is read in blocks.
 pub(super) struct Source<'a> {
@@ -61,12 +84,7 @@ impl Source<'_> {
         parser: Parser<'_, S, T>,
         mut consume: impl FnMut(Place, T) -> Result<(), HistoryError>,
     ) -> Result<S, HistoryError> {
-        let attempt = |block: &Block, state: &S| {
-            let mut progress = Progress { at: 0, state: state.clone(), items: Vec::new() };
-            let result = parser(block, &mut progress);
-            (progress, result)
-        };
-
+        let mut workers = Vec::new();
         let mut state = S::default();
         let mut undecoded = Vec::new();
         let mut rest = String::new();
@@ -74,13 +92,21 @@ impl Source<'_> {
         loop {
             blocks[0].text.insert_str(0, &std::mem::take(&mut rest));
             let assumed = state.clone();
-            let attempts = in_parallel(&blocks, |block| attempt(block, &assumed));
+            workers.resize_with(workers.len().max(blocks.len()), Worker::new);
+            std::thread::scope(|scope| {
+                let (own, others) = workers.split_at_mut(1);
+                for (worker, block) in others.iter_mut().zip(&blocks[1..]) {
+                    scope.spawn(|| worker.parse(parser, block, &assumed));
+                }
+                own[0].parse(parser, &blocks[0], &assumed);
+            });
 
-            for (mut block, (mut progress, mut result)) in blocks.into_iter().zip(attempts) {
+            for (mut block, worker) in blocks.into_iter().zip(&mut workers) {
                 if !rest.is_empty() || state != assumed {
                     block.text.insert_str(0, &rest);
-                    (progress, result) = attempt(&block, &state);
+                    worker.parse(parser, &block, &state);
                 }
+                let Worker { progress, result, .. } = worker;
                 if let Some(problem) = &block.defect {
                     return Err(self.place.after(block.text.as_bytes()).refuse(problem));
                 }
@@ -88,18 +114,18 @@ impl Source<'_> {
                 let start = self.place;
                 let bytes = block.text.as_bytes();
                 let mut counted = 0;
-                for (at, item) in progress.items {
+                for (at, item) in progress.items.drain(..) {
                     self.place = self.place.after(&bytes[counted..at]);
                     counted = at;
                     consume(self.place, item)?;
                 }
                 self.place = self.place.after(&bytes[counted..progress.at]);
-                state = progress.state;
+                state.clone_from(&progress.state);
                 block.text[progress.at..].clone_into(&mut rest);
 
                 // Without a newline, the block may end within a word, which can cause any error.
                 let may_go_on = |error: &SyntaxError| error.is_cut || !block.text.ends_with('\n');
-                match result {
+                match std::mem::replace(result, Ok(())) {
                     Err(error) if block.is_last || !may_go_on(&error) => {
                         return Err(start.locate(&block.text, error));
                     }
@@ -157,16 +183,4 @@ fn end_of_block(bytes: &[u8]) -> usize {
             bytes.len() - 1 - bytes.iter().rev().take(4).position(begins_character).unwrap_or(0)
         }
     }
-}
-
-/// Works on the first block in this thread, and on each other block in a thread of its own.
-fn in_parallel<R: Send>(blocks: &[Block], work: impl Fn(&Block) -> R + Sync) -> Vec<R> {
-    std::thread::scope(|scope| {
-        let others = Vec::from_iter(blocks[1..].iter().map(|block| scope.spawn(|| work(block))));
-        let mut results = vec![work(&blocks[0])];
-        for thread in others {
-            results.push(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        }
-        results
-    })
 }

@@ -31,9 +31,9 @@ const CELLS: &str = "expected process, type, function and value between tabs";
 pub(super) fn parse(
     block: &Block,
     progress: &mut Progress<bool, RawEvent>,
+    names: &mut NameInterner,
     options: &ForeignOptions,
 ) -> Result<(), SyntaxError> {
-    let names = &mut NameInterner::new();
     let text = block.whole_lines();
     for line in lines(text) {
         if progress.state && !begins_as_operation(line.text) {

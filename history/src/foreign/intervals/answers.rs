@@ -5,9 +5,9 @@ use super::record::Titles;
 use super::status::{Status, is_zero, not_an_outcome};
 use crate::foreign::raw;
 use crate::foreign::scalar::shortened;
-use crate::{Nanos, Operation, Outcome, value_text};
+use crate::{Name, Nanos, Operation, Outcome, value_text};
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 /// Why a file is refused, with the position of the operation that shows it.
 pub(super) type Refusal = (usize, String);
@@ -94,7 +94,7 @@ pub(super) fn settle_updates(
     }
     refuse_surplus_removals(operations)?;
 
-    let mut seen = BTreeMap::new();
+    let mut seen: Vec<(Name, Seen)> = Vec::new();
     for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
         let Operation { f, input, outcome: Outcome::Ok { value, .. }, .. } = operation else {
             continue;
@@ -118,8 +118,10 @@ pub(super) fn settle_updates(
             return Err((position, format!("{problem}. If this {f} returns data, pass --model")));
         }
 
-        let Some(Seen(first, flags, are_equal, are_echoes)) = seen.get_mut(f.as_str()) else {
-            seen.insert(f.clone(), Seen(answer, notes.flags, true, is_echo));
+        let Some((_, Seen(first, flags, are_equal, are_echoes))) =
+            seen.iter_mut().find(|(known, _)| known.equals(f))
+        else {
+            seen.push((f.clone(), Seen(answer, notes.flags, true, is_echo)));
             continue;
         };
         *are_equal &= *first == answer;

@@ -7,7 +7,7 @@ use crate::foreign::fields::{Field, folded};
 use crate::foreign::scalar::shortened;
 use crate::foreign::{ForeignOptions, MISMATCH, assemble, raw};
 use crate::name::NameInterner;
-use crate::{Name, Nanos, Operation, Outcome, Process, key_text, normalize_numbers, value_text};
+use crate::{Name, Nanos, Operation, Outcome, Process, normalize_numbers, value_text};
 use serde_json::{Value, json};
 
 /// Returns whether a function has an answer and no argument.
@@ -56,19 +56,21 @@ pub(super) struct Interpreter<'a> {
     has_model: bool,
     pub(super) titles: Titles<'a>,
     functions: Memo<Name>,
-    names: NameInterner,
+    names: &'a mut NameInterner,
 }
 
 impl<'a> Interpreter<'a> {
-    pub(super) fn new(options: &'a ForeignOptions) -> Self {
+    pub(super) fn new(options: &'a ForeignOptions, names: &'a mut NameInterner) -> Self {
         Self {
             has_model: options.has_model(),
             titles: Titles::new(&options.fields),
             functions: Memo::new(),
-            names: NameInterner::new(),
+            names,
         }
     }
 
+    /// Converts a record, and leaves it empty.
+    #[inline]
     pub(super) fn call(&mut self, record: &mut Record) -> Result<Call, String> {
         let mut notes = Notes::default();
         let f = self.function(record, &mut notes)?;
@@ -129,12 +131,13 @@ impl<'a> Interpreter<'a> {
             outcome,
             unusual: None,
         };
+        record.clear();
         let unknown = std::mem::take(&mut record.unknown);
         Ok(Call { operation, client, interval, notes, unknown, spelling: record.spelling.take() })
     }
 
     fn label(&mut self, cell: Option<Value>) -> Option<Name> {
-        cell.filter(|cell| !cell.is_null()).map(|cell| self.names.intern(&key_text(&cell)))
+        cell.filter(|cell| !cell.is_null()).map(|cell| self.names.intern_key(&cell))
     }
 
     /// Returns the function, and takes the envelopes apart as far as the function allows.
@@ -319,10 +322,12 @@ fn stated_status(
     record: &mut Record,
     notes: &mut Notes,
 ) -> Result<(Option<Status>, Option<String>), String> {
-    let cells =
-        [Field::Type, Field::Outcome, Field::Error, Field::TimedOut].map(|it| record.take(it));
-    notes.has_outcome_field = cells.iter().any(Option::is_some);
-    let [kind, outcome, error, timed_out] = cells;
+    let fields = [Field::Type, Field::Outcome, Field::Error, Field::TimedOut];
+    notes.has_outcome_field = fields.iter().any(|field| record.get(*field).is_some());
+    if !notes.has_outcome_field {
+        return Ok((None, None));
+    }
+    let [kind, outcome, error, timed_out] = fields.map(|field| record.take(field));
 
     let mut status = None;
     for cell in [kind, outcome].iter().flatten() {

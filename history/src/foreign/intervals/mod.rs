@@ -29,6 +29,7 @@ use answers::Refusal;
 use call::{Call, Interpreter, Notes};
 use clients::Clients;
 use record::{Record, Titles};
+use serde_json::Value;
 use std::collections::HashMap;
 use timing::{Interval, Scale};
 use unknown::{Gaps, UnknownFields};
@@ -49,6 +50,9 @@ pub(super) struct Records<'a> {
     /// The fields of an object around the records.
     skipped: Vec<String>,
     has_table: bool,
+    /// Whether an argument or an answer is neither an integer nor null. Several rules concern only such values.
+    has_rich_values: bool,
+    has_final_reads: bool,
 }
 
 impl<'a> Records<'a> {
@@ -64,6 +68,8 @@ impl<'a> Records<'a> {
             unknown: UnknownFields::default(),
             skipped: Vec::new(),
             has_table: false,
+            has_rich_values: false,
+            has_final_reads: false,
         }
     }
 
@@ -81,14 +87,15 @@ impl<'a> Records<'a> {
         };
         if format == Format::Csv {
             return source
-                .parse(&|block, progress| table::parse(block, progress, options), add)
+                .parse(&|block, progress, names| table::parse(block, progress, names, options), add)
                 .map(drop);
         }
 
-        let parse = |block: &_, progress: &mut _| {
-            let mut interpreter = Interpreter::new(options);
+        let parse = |block: &_, progress: &mut _, names: &mut _| {
+            let mut interpreter = Interpreter::new(options, names);
+            let mut record = Record::default();
             json::parse(block, progress, &options.fields, |object| {
-                let mut record = Record::of_json(object, &mut interpreter.titles)?;
+                record.fill_from_json(object, &mut interpreter.titles)?;
                 interpreter.call(&mut record)
             })
         };
@@ -100,6 +107,10 @@ impl<'a> Records<'a> {
     fn add(&mut self, line: u64, call: Call) {
         let Call { mut operation, client, interval, notes, unknown, spelling } = call;
         operation.process = self.clients.process(client);
+        let is_rich = |value: &Value| !value.is_i64() && !value.is_null();
+        self.has_rich_values |=
+            is_rich(&operation.input) || operation.answer_mut().is_some_and(|it| is_rich(it));
+        self.has_final_reads |= operation.input == assemble::FINAL && operation.f == "read";
         for (name, value) in unknown {
             self.unknown.add(name, value);
         }
@@ -118,9 +129,7 @@ impl<'a> Records<'a> {
         self.settle_records().map_err(|refusal| self.refuse(refusal))?;
 
         let operations = &mut self.history.operations;
-        let is_final = |it: &Operation| it.input == assemble::FINAL && it.f == "read";
-        let has_final_reads = operations.iter().any(is_final);
-        let name = workload::name(operations, &self.lines, has_final_reads, self.options)?;
+        let name = workload::name(operations, &self.lines, self.has_final_reads, self.options)?;
         let is_porcupine = name == "porcupine-kv";
         self.options.set_header(&mut self.history, name, is_porcupine);
         if !self.options.has_model() {
@@ -236,17 +245,24 @@ impl<'a> Records<'a> {
     /// Gives the answers the form that the workload expects.
     fn settle_answers(&mut self) -> Result<(), Refusal> {
         let History { operations, header, absent_assumed, .. } = &mut self.history;
+        *absent_assumed = self.options.absent.is_none();
         answers::settle_updates(operations, &self.notes, &header.workload)?;
+        let compares_cells = self.has_table && !header.workload.ends_with("counter");
+        if compares_cells {
+            answers::refuse_merged_values(operations, &self.spellings)?;
+        }
+        if !self.has_rich_values && header.initial != "" {
+            return Ok(());
+        }
+
         if header.workload != "lock" {
             let titles = &mut Titles::new(&self.options.fields);
             answers::refuse_unclear_objects(operations, &self.notes, titles)?;
         }
-        if self.has_table && !header.workload.ends_with("counter") {
-            answers::refuse_merged_values(operations, &self.spellings)?;
+        if compares_cells {
             answers::refuse_reformatted_values(operations)?;
         }
         answers::unify_absent_values(operations, &header.initial, self.has_table);
-        *absent_assumed = self.options.absent.is_none();
         Ok(())
     }
 }

@@ -93,6 +93,12 @@ impl<'a> Titles<'a> {
     }
 }
 
+fn duplicate(name: &str) -> String {
+    format!(
+        "`{name}` means the same as another field; pass `--field MEANING={name}` or `--field ignore={name}`"
+    )
+}
+
 /// One operation as it was written. A field that is missing differs from one that is null.
 #[derive(Default)]
 pub(super) struct Record {
@@ -106,8 +112,12 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn of_json(object: Object<'_>, titles: &mut Titles<'_>) -> Result<Self, String> {
-        let mut record = Self::default();
+    /// Sets the fields of an empty record.
+    pub(super) fn fill_from_json(
+        &mut self,
+        object: Object<'_>,
+        titles: &mut Titles<'_>,
+    ) -> Result<(), String> {
         for (name, text) in object.0 {
             let title = titles.get(&name);
             let is_time = title.is_some_and(|it| matches!(it.field, Field::Start | Field::End));
@@ -117,9 +127,13 @@ impl Record {
                 None if is_time && text.contains('.') && !text.contains(['e', 'E']) => text.into(),
                 None => json::value(text)?,
             };
-            record.set(title, &name, value)?;
+            self.set(title, &name, value)?;
         }
-        Ok(record)
+        Ok(())
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.values.iter_mut().filter(|slot| slot.is_some()).for_each(|slot| *slot = None);
     }
 
     pub(super) fn get(&self, field: Field) -> Option<&Value> {
@@ -131,6 +145,7 @@ impl Record {
     }
 
     /// Sets the field that the file calls `name`. Fails if another name has set it to something else.
+    #[inline(always)]
     pub(super) fn set(
         &mut self,
         title: Option<Title>,
@@ -149,11 +164,7 @@ impl Record {
         }
         let slot = &mut self.values[field as usize];
         if slot.as_ref().is_some_and(|earlier| *earlier != value) {
-            let name = shortened(name);
-            return Err(format!(
-                "`{name}` means the same as another field; pass `--field MEANING={name}` or \
-                 `--field ignore={name}`"
-            ));
+            return Err(duplicate(shortened(name)));
         }
         *slot = Some(value);
         Ok(())

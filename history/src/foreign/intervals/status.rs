@@ -71,6 +71,7 @@ pub(super) fn is_zero(value: &Value) -> bool {
 }
 
 /// Reads a cell that must be true, false or empty.
+#[inline]
 pub(super) fn flag(cell: Option<Value>) -> Result<Option<bool>, String> {
     let Some(cell) = cell.filter(|cell| !cell.is_null()) else { return Ok(None) };
     truth(&cell).map(Some).ok_or_else(|| {

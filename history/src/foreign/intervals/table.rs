@@ -10,6 +10,7 @@ use crate::foreign::fields::{Field, FieldName, Title};
 use crate::foreign::scalar::shortened;
 use crate::foreign::source::{Block, FIRST_BLOCK_BYTES, Progress};
 use crate::foreign::text::{SyntaxError, lines};
+use crate::name::NameInterner;
 use crate::{parse_value, value_text};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -60,6 +61,7 @@ pub(super) struct Columns {
 pub(super) fn parse(
     block: &Block,
     progress: &mut Progress<Option<Columns>, Call>,
+    names: &mut NameInterner,
     options: &ForeignOptions,
 ) -> Result<(), SyntaxError> {
     let input = block.whole_lines();
@@ -72,7 +74,8 @@ pub(super) fn parse(
         }
     };
 
-    let mut interpreter = Interpreter::new(options);
+    let mut interpreter = Interpreter::new(options, names);
+    let mut record = Record::default();
     let mut rows = Rows { input, at: progress.at, separator: columns.separator };
     let mut cells = Vec::new();
     while rows.at < input.len() {
@@ -81,7 +84,6 @@ pub(super) fn parse(
         // Files that were joined repeat their titles.
         let texts = || cells.iter().map(|cell| &*cell.text);
         if !texts().all(str::is_empty) && !texts().eq(&columns.names) {
-            let mut record = Record::default();
             let call =
                 columns.fill(&mut record, &cells).and_then(|()| interpreter.call(&mut record));
             progress.items.push((at, call.map_err(|problem| SyntaxError::new(at, problem))?));
@@ -190,6 +192,7 @@ struct Cell<'a> {
 
 impl Cell<'_> {
     /// Converts the cell. Spaces around an argument or an answer belong to it, unless they are padding.
+    #[inline]
     fn value(&self, field: Field, padding: Padding) -> Result<Value, String> {
         let trimmed = value(field, &self.text)?;
         let is_data = matches!(
@@ -220,9 +223,10 @@ impl Cell<'_> {
 }
 
 /// Converts the text of a cell. An argument or an answer is JSON if it can be, and otherwise text.
+#[inline]
 fn value(field: Field, cell: &str) -> Result<Value, String> {
     // The keys `7` and `007` differ.
-    if (!cell.trim_start_matches('-').starts_with(['0', '+']) || cell == "0")
+    if matches!(cell.as_bytes(), [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..])
         && let Ok(number) = cell.parse::<i64>()
     {
         return Ok(number.into());
@@ -271,6 +275,12 @@ impl<'a> Rows<'a> {
     fn next_cell(&mut self) -> Result<Cell<'a>, SyntaxError> {
         let open = self.at;
         let bare = self.until_separator();
+        let is_plain = |byte: &u8| byte.is_ascii_graphic() && *byte != b'"';
+        if bare.as_bytes().first().is_none_or(is_plain)
+            && bare.as_bytes().last().is_none_or(is_plain)
+        {
+            return Ok(Cell { text: bare.into(), untrimmed: None, is_quoted: false });
+        }
         let whole = bare.strip_suffix('\r').unwrap_or(bare);
         let text = whole.trim();
         if !text.starts_with('"') {
@@ -301,6 +311,7 @@ impl<'a> Rows<'a> {
         Ok(Cell { text: cell.into(), untrimmed: None, is_quoted: true })
     }
 
+    #[inline]
     fn until_separator(&mut self) -> &'a str {
         let rest = &self.input[self.at..];
         let length = rest.bytes().position(|byte| byte == self.separator as u8 || byte == b'\n');

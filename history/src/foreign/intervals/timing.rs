@@ -30,6 +30,7 @@ enum Mark {
 }
 
 impl Interval {
+    #[inline]
     pub(super) fn of(record: &Record) -> Result<Self, String> {
         let cell = |field| record.get(field).filter(|cell| !cell.is_null());
         let start_cell = cell(Field::Start).ok_or_else(|| record.lacks("its start", "start"))?;
