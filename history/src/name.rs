@@ -61,9 +61,15 @@ fn last_bytes(text: &[u8]) -> u64 {
 /// could then be mistaken for another value. This keeps the keys `1` and `"1"` distinct.
 #[must_use]
 pub fn key_text(value: &Value) -> String {
-    match value {
-        Value::String(text) if !is_text_of_another(text) => text.clone(),
-        other => value_text(other),
+    with_key_text(value, str::to_owned)
+}
+
+/// Like [`key_text`], but passes the text to `convert`, and allocates nothing for the usual keys.
+pub(crate) fn with_key_text<T>(key: &Value, convert: impl FnOnce(&str) -> T) -> T {
+    match (key.as_i64(), key.as_str()) {
+        (Some(number), _) => convert(itoa::Buffer::new().format(number)),
+        (_, Some(text)) if !is_text_of_another(text) => convert(text),
+        _ => convert(&value_text(key)),
     }
 }
 
@@ -162,15 +168,6 @@ pub(crate) struct NameInterner {
 impl NameInterner {
     pub(crate) fn new() -> Self {
         Self { all: HashSet::new(), memo: vec![None; MEMO_SLOTS] }
-    }
-
-    /// Returns the shared name with the [`key_text`] of a value.
-    pub(crate) fn intern_key(&mut self, key: &Value) -> Name {
-        match (key.as_i64(), key.as_str()) {
-            (Some(number), _) => self.intern(itoa::Buffer::new().format(number)),
-            (_, Some(text)) if !is_text_of_another(text) => self.intern(text),
-            _ => self.intern(&value_text(key)),
-        }
     }
 
     /// Returns the shared name with this text. Creates it if it is new.

@@ -89,6 +89,13 @@ pub enum Outcome {
 
 impl Operation {
     /// Returns the answer, if the operation happened.
+    pub(crate) fn answer(&self) -> Option<&Value> {
+        match &self.outcome {
+            Outcome::Ok { value, .. } => Some(value),
+            Outcome::Fail { .. } | Outcome::Info { .. } => None,
+        }
+    }
+
     pub(crate) fn answer_mut(&mut self) -> Option<&mut Value> {
         match &mut self.outcome {
             Outcome::Ok { value, .. } => Some(value),

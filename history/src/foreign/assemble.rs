@@ -124,6 +124,7 @@ impl<'a> Events<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     fn add(&mut self, event: RawEvent) -> Result<(), HistoryError> {
         if event.may_be_cut && !txt::has_whole_number(&event, self.pairing.operations()) {
             self.left_out = true;
@@ -154,6 +155,7 @@ impl<'a> Events<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     fn pair(&mut self, event: RawEvent) -> Result<(), HistoryError> {
         let place = Place { line: event.line, column: 1 };
         let index = self.index(&event);
@@ -170,7 +172,10 @@ impl<'a> Events<'a> {
         // A completion need not repeat the key.
         let mut key = event.key;
         if key.is_none() && kind != Kind::Invoke {
-            key = self.pairing.open_operation(process).and_then(|open| open.key.clone());
+            key = self
+                .pairing
+                .open_operation(process)
+                .and_then(|open| open.key.as_deref().map(Into::into));
         }
         if kind == Kind::Invoke {
             self.final_reads.extend(event.is_final.then_some(self.lines.len()));
@@ -314,7 +319,7 @@ fn renumber(operations: &mut [Operation]) -> u64 {
         Process::Client(number) if number != UNNAMED => Some(number),
         _ => None,
     };
-    let mut unused = operations.iter().filter_map(number).max().map_or(0, |highest| highest + 1)..;
+    let mut unused = operations.iter().filter_map(number).max().unwrap_or(0) + 1..;
     let mut reused = 0;
     // The current number of each recorded process, or `None` after an info.
     let mut current: HashMap<u64, Option<u64>> = HashMap::new();

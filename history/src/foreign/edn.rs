@@ -197,7 +197,7 @@ impl<'a> Reader<'a> {
     fn sequence(&mut self, close: u8) -> Read<Vec<Value>> {
         let open = self.at;
         self.advance();
-        let mut items = Vec::new();
+        let mut items = Vec::with_capacity(4);
         loop {
             match self.skip_to_next()? {
                 Some(byte) if byte == close => break,

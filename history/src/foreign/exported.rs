@@ -117,7 +117,8 @@ fn event(
     let marks = fields.take_rare("marks").unwrap_or_default();
     let RawEvent { index, time, process, kind, f, key, mut value, error, is_final, .. } =
         fields.event(names)?;
-    let [f, mut key, error] = [f, key, error].map(|name| name.as_deref().map(str::to_owned));
+    let [f, mut key, error] =
+        [f.as_deref(), key.as_deref(), error.as_deref()].map(|it| it.map(str::to_owned));
     crate::normalize_numbers(&mut value);
 
     let missing = || "an exported operation needs :index, :time, :process and :f".to_owned();

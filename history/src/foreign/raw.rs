@@ -7,9 +7,10 @@
 use super::fields::{FieldName, event_name, names_key};
 use super::scalar::shortened;
 use super::{ForeignOptions, Format, MISMATCH, json};
-use crate::name::NameInterner;
-use crate::{Kind, Name, Nanos, normalize_numbers, sets, value_text};
+use crate::name::{NameInterner, with_key_text};
+use crate::{Kind, Name, Nanos, normalize_numbers, sets};
 use serde_json::{Value, json};
+use smol_str::SmolStr;
 
 /// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
@@ -38,7 +39,8 @@ pub(super) struct RawEvent {
     pub(super) process: RecordedProcess,
     pub(super) kind: Kind,
     pub(super) f: Option<Name>,
-    pub(super) key: Option<Name>,
+    /// Shared names would be slower here, because threads would pass their counters back and forth.
+    pub(super) key: Option<SmolStr>,
     pub(super) value: Value,
     pub(super) error: Option<Name>,
     /// Whether the event is marked as a read at the end of the run (`:final? true`).
@@ -79,11 +81,11 @@ impl<'a> Cell<'a> {
 
     /// Returns a string as it is, and any other value but null as JSON.
     #[inline]
-    fn into_name(self, names: &mut NameInterner) -> Option<Name> {
+    fn into_text<T>(self, convert: impl FnOnce(&str) -> T) -> Option<T> {
         match self.as_str() {
-            Some(text) => Some(names.intern(text)),
+            Some(text) => Some(convert(text)),
             None if self.is_null() => None,
-            None => Some(names.intern(&value_text(&self.into_value()))),
+            None => Some(with_key_text(&self.into_value(), convert)),
         }
     }
 }
@@ -143,7 +145,7 @@ impl<'a> EventFields<'a> {
     }
 
     /// Takes the event out of the fields. The error says what is missing or wrong.
-    #[inline]
+    #[inline(always)]
     pub(super) fn event(&mut self, names: &mut NameInterner) -> Result<RawEvent, String> {
         let shown = |cell: Cell<'_>| shortened(&cell.into_value().to_string()).to_owned();
         let kind = match self.kind.take() {
@@ -157,7 +159,7 @@ impl<'a> EventFields<'a> {
             Some(cell) if cell.as_str().is_none() => {
                 return Err(format!(":f is {}, expected a name", shown(cell)));
             }
-            cell => cell.and_then(|cell| cell.into_name(names)),
+            cell => cell.and_then(|cell| cell.into_text(|text| names.intern(text))),
         };
         let value = self.take_value(f.as_deref(), kind);
 
@@ -183,8 +185,8 @@ impl<'a> EventFields<'a> {
             index: self.index.take().and_then(|index| index.into_value().as_u64()),
             time: time.as_u64().map(Nanos),
             other_time: (!time.is_u64() && !time.is_null()).then(|| Box::new(time)),
-            key: self.key.take().and_then(|key| key.into_name(names)),
-            error: self.error.take().and_then(|error| error.into_name(names)),
+            key: self.key.take().and_then(|key| key.into_text(|text| SmolStr::new(text))),
+            error: self.error.take().and_then(|error| error.into_text(|text| names.intern(text))),
             is_final: self.take_rare("final?").is_some_and(|mark| mark == true),
             ..RawEvent::new(process, kind, f, value.unwrap_or_default())
         })
@@ -227,7 +229,7 @@ impl RawEvent {
     }
 
     /// Converts the conventions of other tools to those of this project.
-    #[inline]
+    #[inline(always)]
     pub(super) fn normalized(
         mut self,
         format: Format,
@@ -254,7 +256,7 @@ impl RawEvent {
             self.error = Some(names.intern(":mismatch"));
         }
         if options.independent {
-            self.split_key(names)?;
+            self.split_key()?;
         }
         if self.kind != Kind::Invoke {
             return Ok(self);
@@ -279,7 +281,7 @@ impl RawEvent {
 
     /// Splits `[key value]`, or the `[key old new]` of a compare-and-set. A fail or info often contains an error
     /// instead of the pair, so such an event is left to get the key of its invocation.
-    fn split_key(&mut self, names: &mut NameInterner) -> Result<(), &'static str> {
+    fn split_key(&mut self) -> Result<(), &'static str> {
         if self.key.is_some() {
             return Err("this operation has a :key; --independent is for keys within values");
         }
@@ -287,9 +289,9 @@ impl RawEvent {
             return Ok(());
         }
         let (key, value) = match self.value.as_array_mut().map(Vec::as_mut_slice) {
-            Some([key, value]) => (names.intern_key(key), value.take()),
+            Some([key, value]) => (with_key_text(key, |text| SmolStr::new(text)), value.take()),
             Some([key, old, new]) if self.f.as_deref() == Some("cas") => {
-                (names.intern_key(key), json!([old, new]))
+                (with_key_text(key, |text| SmolStr::new(text)), json!([old, new]))
             }
             _ => return Err("with --independent a value is a pair, [key value]"),
         };

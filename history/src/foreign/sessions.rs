@@ -15,7 +15,7 @@ use super::Format;
 use super::raw::{self, RawEvent, RecordedProcess};
 use super::source::{Block, Progress, Source};
 use super::text::{SyntaxError, lines};
-use crate::{History, HistoryError, Kind, Name, Nanos, Operation, Outcome, Process};
+use crate::{History, HistoryError, Kind, Name, Nanos, Operation, Process};
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 
@@ -166,11 +166,7 @@ fn initializes_all_keys(first: &Operation, rest: &[Operation]) -> bool {
 
 /// Returns the accesses of a transaction if it committed.
 fn accesses(operation: &Operation) -> impl Iterator<Item = &Value> {
-    let answer = match &operation.outcome {
-        Outcome::Ok { value, .. } => value.as_array(),
-        Outcome::Fail { .. } | Outcome::Info { .. } => None,
-    };
-    answer.into_iter().flatten()
+    operation.answer().and_then(Value::as_array).into_iter().flatten()
 }
 
 /// Returns whether a line is an access in AWDIT's format.

@@ -11,7 +11,7 @@ use crate::{HistoryError, LONGEST_LINE_BYTES};
 use std::io::Read;
 
 /// The size of a block. Small enough that a parsed block fits in one core's cache.
-const BLOCK_BYTES: usize = 128 << 10;
+const BLOCK_BYTES: usize = 256 << 10;
 /// The size of the first block, which must hold the titles of a table.
 pub(super) const FIRST_BLOCK_BYTES: usize = 1 << 20;
 const LONGEST_BYTES: usize = LONGEST_LINE_BYTES as usize;

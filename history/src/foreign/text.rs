@@ -36,6 +36,11 @@ impl Place {
 
     /// Returns the place after `bytes`, which begin at this place.
     pub(super) fn after(self, bytes: &[u8]) -> Self {
+        if let [line @ .., b'\n'] = bytes
+            && memchr::memchr(b'\n', line).is_none()
+        {
+            return Self { line: self.line + 1, column: 1 };
+        }
         let Some(last) = memchr::memrchr(b'\n', bytes) else {
             return Self { column: self.column + bytes.len() as u64, ..self };
         };

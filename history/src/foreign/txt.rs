@@ -22,7 +22,7 @@ use super::source::{Block, Progress};
 use super::text::{Line, SyntaxError, lines, offset_of};
 use super::{ForeignOptions, Format, scalar};
 use crate::name::NameInterner;
-use crate::{Kind, Name, Operation, Outcome, Process, value_text};
+use crate::{Kind, Name, Operation, Process, value_text};
 use serde_json::Value;
 
 const CELLS: &str = "expected process, type, function and value between tabs";
@@ -153,11 +153,7 @@ fn counter_limit(earlier: &[Operation]) -> Option<u128> {
 
 /// Returns the argument and the answer of an operation. A list counts as its items.
 fn items(operation: &Operation) -> impl Iterator<Item = &Value> {
-    let answer = match &operation.outcome {
-        Outcome::Ok { value, .. } => Some(value),
-        Outcome::Fail { .. } | Outcome::Info { .. } => None,
-    };
-    let values = answer.into_iter().chain([&operation.input]);
+    let values = operation.answer().into_iter().chain([&operation.input]);
     values.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
 }
 

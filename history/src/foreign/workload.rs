@@ -7,7 +7,7 @@
 
 use super::{ForeignOptions, raw, unsupported};
 use crate::exact::is_exact_number;
-use crate::{HistoryError, Name, Operation, Outcome, value_text};
+use crate::{HistoryError, Name, Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeSet, HashSet};
 
@@ -172,10 +172,7 @@ pub(super) fn answers<'a>(
     operations: &'a [Operation],
     f: &'a str,
 ) -> impl Iterator<Item = &'a Value> {
-    operations.iter().filter_map(move |operation| match &operation.outcome {
-        Outcome::Ok { value, .. } if operation.f == f => Some(value),
-        _ => None,
-    })
+    operations.iter().filter(move |operation| operation.f == f).filter_map(Operation::answer)
 }
 
 /// Returns the first of the `possible` workloads that fits the `invoked` functions, their arguments and their answers.

@@ -12,13 +12,6 @@ use std::collections::{HashMap, HashSet};
 /// Why a file is refused, with the position of the operation that shows it.
 pub(super) type Refusal = (usize, String);
 
-fn answer(operation: &Operation) -> Option<&Value> {
-    match &operation.outcome {
-        Outcome::Ok { value, .. } => Some(value),
-        Outcome::Fail { .. } | Outcome::Info { .. } => None,
-    }
-}
-
 /// Returns the value that an operation stores.
 fn written(operation: &Operation) -> Option<&Value> {
     match operation.f.as_str() {
@@ -30,7 +23,7 @@ fn written(operation: &Operation) -> Option<&Value> {
 
 /// Returns the value that a read or a dequeue found.
 pub(super) fn observed(operation: &Operation) -> Option<&Value> {
-    answer(operation).filter(|_| matches!(operation.f.as_str(), "read" | "dequeue"))
+    operation.answer().filter(|_| matches!(operation.f.as_str(), "read" | "dequeue"))
 }
 
 /// Turns each answer such as `timeout` into an outcome, unless the word is among the arguments or the `given` values.
@@ -50,12 +43,12 @@ pub(super) fn settle_words(operations: &mut [Operation], notes: &[Notes], given:
     let has_appends = operations.iter().any(|operation| operation.f == "append");
     let has_data = operations.iter().zip(notes).any(|(operation, notes)| {
         let is_data = notes.has_output && notes.word.is_none() && is_query(&operation.f);
-        is_data && answer(operation).is_some_and(|answer| !answer.is_null())
+        is_data && operation.answer().is_some_and(|answer| !answer.is_null())
     });
 
     let mut unknown = 0;
     for (operation, notes) in operations.iter_mut().zip(notes) {
-        let (Some(word), Some(Value::String(text))) = (notes.word, answer(operation)) else {
+        let (Some(word), Some(Value::String(text))) = (notes.word, operation.answer()) else {
             continue;
         };
         // Appends join their words. The stored word must be what makes the text look like an outcome.
@@ -92,7 +85,6 @@ pub(super) fn settle_updates(
     if matches!(workload, "watch" | "lock") {
         return Ok(());
     }
-    refuse_surplus_removals(operations)?;
 
     let mut seen: Vec<(Name, Seen)> = Vec::new();
     for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
@@ -151,9 +143,9 @@ fn updates_return_data(sign: &str) -> String {
 }
 
 /// Fails if more removals of an element return true than there are adds of it, in case true means that it was there.
-fn refuse_surplus_removals(operations: &[Operation]) -> Result<(), Refusal> {
+pub(super) fn refuse_surplus_removals(operations: &[Operation]) -> Result<(), Refusal> {
     let has_removed =
-        |it: &Operation| it.f == "remove" && answer(it).is_some_and(|answer| *answer == true);
+        |it: &Operation| it.f == "remove" && it.answer().is_some_and(|answer| *answer == true);
     if !operations.iter().any(has_removed) {
         return Ok(());
     }

@@ -1,14 +1,15 @@
 //! Works out what one record says by itself: its function, argument, outcome and answer.
 
-use super::record::{Memo, Record, Titles};
+use super::record::{Extras, Memo, Record, Titles};
 use super::status::{self, Status, flag, is_zero};
 use super::timing::Interval;
 use crate::foreign::fields::{Field, folded};
 use crate::foreign::scalar::shortened;
 use crate::foreign::{ForeignOptions, MISMATCH, assemble, raw};
-use crate::name::NameInterner;
+use crate::name::{NameInterner, with_key_text};
 use crate::{Name, Nanos, Operation, Outcome, Process, normalize_numbers, value_text};
 use serde_json::{Value, json};
+use smol_str::SmolStr;
 
 /// Returns whether a function has an answer and no argument.
 pub(super) fn is_query(f: &str) -> bool {
@@ -26,11 +27,10 @@ pub(super) fn is_update(f: &str) -> bool {
 /// One operation. Its process, its indexes and its times are set when all records are known.
 pub(super) struct Call {
     pub(super) operation: Operation,
-    pub(super) client: Option<Name>,
+    pub(super) client: Option<SmolStr>,
     pub(super) interval: Interval,
     pub(super) notes: Notes,
-    pub(super) unknown: Vec<(Name, Value)>,
-    pub(super) spelling: Option<Box<str>>,
+    pub(super) extras: Option<Box<Extras>>,
 }
 
 /// What a record says beyond its operation.
@@ -70,13 +70,14 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Converts a record, and leaves it empty.
-    #[inline]
+    #[inline(always)]
     pub(super) fn call(&mut self, record: &mut Record) -> Result<Call, String> {
         let mut notes = Notes::default();
         let f = self.function(record, &mut notes)?;
         let interval = Interval::of(record)?;
-        let client = self.label(record.take(Field::Client));
-        let key = self.label(record.take(Field::Key));
+        let label = |field| record.get(field).filter(|cell| !cell.is_null());
+        let client = label(Field::Client).map(|it| with_key_text(it, |text| SmolStr::new(text)));
+        let key = label(Field::Key).map(|it| with_key_text(it, |text| self.names.intern(text)));
 
         let (mut status, error) = stated_status(record, &mut notes)?;
         let output = self.output(record, &f, &mut status, &mut notes);
@@ -132,12 +133,7 @@ impl<'a> Interpreter<'a> {
             unusual: None,
         };
         record.clear();
-        let unknown = std::mem::take(&mut record.unknown);
-        Ok(Call { operation, client, interval, notes, unknown, spelling: record.spelling.take() })
-    }
-
-    fn label(&mut self, cell: Option<Value>) -> Option<Name> {
-        cell.filter(|cell| !cell.is_null()).map(|cell| self.names.intern_key(&cell))
+        Ok(Call { operation, client, interval, notes, extras: record.extras.take() })
     }
 
     /// Returns the function, and takes the envelopes apart as far as the function allows.
@@ -174,6 +170,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Takes the output, unless it is a word for the outcome. Such a word is added to `status`.
+    #[inline(always)]
     fn output(
         &self,
         record: &mut Record,
@@ -210,6 +207,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Returns the argument, and the output if the record has one.
+    #[inline(always)]
     fn values(
         &mut self,
         record: &mut Record,
@@ -268,6 +266,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Returns the answer of an operation that ended without an error.
+    #[inline(always)]
     fn answer(
         &self,
         record: &mut Record,

@@ -4,7 +4,8 @@
 //! so two operations share a process only if one client ended the first before it began the second.
 
 use super::answers::Refusal;
-use crate::{History, Name, Nanos, Operation, Outcome, Process};
+use crate::{History, Nanos, Operation, Outcome, Process};
+use smol_str::SmolStr;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap};
 
@@ -14,8 +15,8 @@ const PERSONAL: [&str; 4] = ["acquire", "release", "poll", "watch"];
 /// The clients that a file names.
 #[derive(Default)]
 pub(super) struct Clients {
-    names: Vec<Name>,
-    positions: HashMap<Name, usize>,
+    names: Vec<SmolStr>,
+    positions: HashMap<SmolStr, usize>,
 }
 
 /// The processes of one client.
@@ -34,7 +35,7 @@ struct Client {
 
 impl Clients {
     /// Returns the provisional process of an operation of this client.
-    pub(super) fn process(&mut self, name: Option<Name>) -> Process {
+    pub(super) fn process(&mut self, name: Option<SmolStr>) -> Process {
         let position = name.map(|name| {
             *self.positions.entry(name).or_insert_with_key(|name| {
                 self.names.push(name.clone());
@@ -52,7 +53,10 @@ impl Clients {
             (end, self.names.get(position_of(operation)), &operation.key, &operation.f, position)
         };
         let mut order = Vec::from_iter(operations.iter().map(|it| it.start).zip(0..));
-        order.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| tie(a.1).cmp(&tie(b.1))));
+        order.sort_unstable_by_key(|(start, _)| *start);
+        for tied in order.chunk_by_mut(|a, b| a.0 == b.0) {
+            tied.sort_unstable_by_key(|(_, position)| tie(*position));
+        }
 
         // Follow each cycle of the permutation, so that the operations need no second vector.
         for first in 0..order.len() {
@@ -135,7 +139,7 @@ impl Clients {
 
     /// Numbers the clients: by the digits that end their names if those differ, and otherwise in the order of the names.
     fn numbers(&self, warnings: &mut Vec<String>) -> Vec<u64> {
-        let own_number = |name: &Name| {
+        let own_number = |name: &SmolStr| {
             let name = name.trim_matches('"');
             let prefix = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
             name[prefix.len()..].parse::<u32>().ok().map(u64::from)

@@ -24,7 +24,7 @@ use super::source::Source;
 use super::text::Place;
 use super::{ForeignOptions, Format, assemble, json, workload};
 use crate::pairing::Pairing;
-use crate::{Header, History, HistoryError, Nanos, Operation, Order, Outcome};
+use crate::{Header, History, HistoryError, Nanos, Order, Outcome};
 use answers::Refusal;
 use call::{Call, Interpreter, Notes};
 use clients::Clients;
@@ -53,6 +53,8 @@ pub(super) struct Records<'a> {
     /// Whether an argument or an answer is neither an integer nor null. Several rules concern only such values.
     has_rich_values: bool,
     has_final_reads: bool,
+    has_keyed_access: bool,
+    first_keyless_access: Option<usize>,
 }
 
 impl<'a> Records<'a> {
@@ -70,6 +72,8 @@ impl<'a> Records<'a> {
             has_table: false,
             has_rich_values: false,
             has_final_reads: false,
+            has_keyed_access: false,
+            first_keyless_access: None,
         }
     }
 
@@ -104,17 +108,27 @@ impl<'a> Records<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     fn add(&mut self, line: u64, call: Call) {
-        let Call { mut operation, client, interval, notes, unknown, spelling } = call;
+        let Call { mut operation, client, interval, notes, extras } = call;
         operation.process = self.clients.process(client);
         let is_rich = |value: &Value| !value.is_i64() && !value.is_null();
         self.has_rich_values |=
             is_rich(&operation.input) || operation.answer_mut().is_some_and(|it| is_rich(it));
         self.has_final_reads |= operation.input == assemble::FINAL && operation.f == "read";
-        for (name, value) in unknown {
-            self.unknown.add(name, value);
+        if matches!(operation.f.as_str(), "read" | "write" | "cas" | "delete") {
+            match operation.key {
+                Some(_) => self.has_keyed_access = true,
+                None => _ = self.first_keyless_access.get_or_insert(self.lines.len()),
+            }
         }
-        self.spellings.extend(spelling.map(|spelling| (self.lines.len(), spelling)));
+
+        if let Some(extras) = extras {
+            for (name, value) in extras.unknown {
+                self.unknown.add(name, value);
+            }
+            self.spellings.extend(extras.spelling.map(|spelling| (self.lines.len(), spelling)));
+        }
         self.history.operations.push(operation);
         self.lines.push(line);
         self.intervals.push(interval);
@@ -186,11 +200,7 @@ impl<'a> Records<'a> {
     /// Fails if a key is missing, or if an unknown field may hold what is missing.
     fn check_fields(&mut self) -> Result<(), Refusal> {
         let operations = &self.history.operations;
-        let is_access =
-            |it: &Operation| matches!(it.f.as_str(), "read" | "write" | "cas" | "delete");
-        if let Some(position) = operations.iter().position(|it| it.key.is_none() && is_access(it))
-            && operations.iter().any(|it| it.key.is_some() && is_access(it))
-        {
+        if let Some(position) = self.first_keyless_access.filter(|_| self.has_keyed_access) {
             return Err((
                 position,
                 "this operation has no key, and others have one; fill it in".into(),
@@ -246,6 +256,9 @@ impl<'a> Records<'a> {
     fn settle_answers(&mut self) -> Result<(), Refusal> {
         let History { operations, header, absent_assumed, .. } = &mut self.history;
         *absent_assumed = self.options.absent.is_none();
+        if header.workload == "set" {
+            answers::refuse_surplus_removals(operations)?;
+        }
         answers::settle_updates(operations, &self.notes, &header.workload)?;
         let compares_cells = self.has_table && !header.workload.ends_with("counter");
         if compares_cells {

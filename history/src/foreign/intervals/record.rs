@@ -105,6 +105,12 @@ pub(super) struct Record {
     values: [Option<Value>; Field::Ignored as usize],
     pub(super) start_unit: Option<i128>,
     pub(super) end_unit: Option<i128>,
+    pub(super) extras: Option<Box<Extras>>,
+}
+
+/// What most records do not have.
+#[derive(Default)]
+pub(super) struct Extras {
     /// The fields whose names mean nothing.
     pub(super) unknown: Vec<(Name, Value)>,
     /// How a table spells the written value, if that is not how JSON does.
@@ -120,6 +126,10 @@ impl Record {
     ) -> Result<(), String> {
         for (name, text) in object.0 {
             let title = titles.get(&name);
+            if let Ok(number) = text.parse::<i64>() {
+                self.set(title, &name, number.into())?;
+                continue;
+            }
             let is_time = title.is_some_and(|it| matches!(it.field, Field::Start | Field::End));
             let value = match json::plain_string(text) {
                 Some(string) => string.into(),
@@ -130,6 +140,10 @@ impl Record {
             self.set(title, &name, value)?;
         }
         Ok(())
+    }
+
+    fn unknown(&self) -> &[(Name, Value)] {
+        self.extras.as_ref().map_or(&[], |extras| &extras.unknown)
     }
 
     pub(super) fn clear(&mut self) {
@@ -153,7 +167,7 @@ impl Record {
         value: Value,
     ) -> Result<(), String> {
         let Some(Title { field, unit }) = title else {
-            self.unknown.push((name.into(), value));
+            self.extras.get_or_insert_default().unknown.push((name.into(), value));
             return Ok(());
         };
         match field {
@@ -172,7 +186,7 @@ impl Record {
 
     /// Says that `what` is missing, and which flag names it.
     pub(super) fn lacks(&self, what: &str, meaning: &str) -> String {
-        let unknown = Vec::from_iter(self.unknown.iter().map(|(name, _)| name));
+        let unknown = Vec::from_iter(self.unknown().iter().map(|(name, _)| name));
         let found = match unknown.is_empty() {
             true => String::new(),
             false => format!("; the unknown fields are {}", listed(&unknown)),
@@ -220,7 +234,7 @@ impl Record {
         else {
             return Ok(false);
         };
-        let unknown_before = self.unknown.len();
+        let unknown_before = self.unknown().len();
         let has_value = output
             .keys()
             .any(|name| matches!(titles.in_output(name), Some(Field::Output | Field::ReadOutput)));
@@ -237,7 +251,7 @@ impl Record {
             }
         }
         // Go's `omitempty` leaves out a value that does not exist. It cannot be elsewhere if all fields are understood.
-        if self.unknown.len() == unknown_before && self.get(Field::Value).is_none() {
+        if self.unknown().len() == unknown_before && self.get(Field::Value).is_none() {
             self.values[Field::Output as usize].get_or_insert_default();
         }
         Ok(true)

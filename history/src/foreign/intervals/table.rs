@@ -136,10 +136,14 @@ impl Columns {
         let padding = if *is_padded { Padding::Table } else { Padding::of_row(titles, cells) };
         for ((title, name), cell) in titles.iter().zip(names).zip(cells) {
             let field = title.map_or(Field::Ignored, |title| title.field);
+            if let (Some(number), Some(_), None) = (integer(&cell.text), title, cell.untrimmed) {
+                record.set(*title, name, number.into())?;
+                continue;
+            }
             let value = cell.value(field, padding)?;
             let is_written = matches!(field, Field::Value | Field::Input | Field::New);
             if is_written && is_respelled(&value, &cell.text) {
-                record.spelling = Some((*cell.text).into());
+                record.extras.get_or_insert_default().spelling = Some((*cell.text).into());
             }
             if title.is_some() || !name.is_empty() {
                 record.set(*title, name, value)?;
@@ -222,16 +226,17 @@ impl Cell<'_> {
     }
 }
 
+/// Parses an integer in its usual spelling. The keys `7` and `007` differ.
+fn integer(cell: &str) -> Option<i64> {
+    let is_usual = matches!(cell.as_bytes(), [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+    is_usual.then(|| cell.parse().ok())?
+}
+
 /// Converts the text of a cell. An argument or an answer is JSON if it can be, and otherwise text.
-#[inline]
 fn value(field: Field, cell: &str) -> Result<Value, String> {
-    // The keys `7` and `007` differ.
-    if matches!(cell.as_bytes(), [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..])
-        && let Ok(number) = cell.parse::<i64>()
-    {
+    if let Some(number) = integer(cell) {
         return Ok(number.into());
     }
-
     let is = |words: &[&str]| words.iter().any(|word| cell.eq_ignore_ascii_case(word));
     match field {
         _ if cell.is_empty() => Ok(Value::Null),
