@@ -72,8 +72,8 @@ pub struct ForeignReader<'a> {
 
 enum Collected<'a> {
     Events(Box<Events<'a>>),
-    Records(Records<'a>),
-    Export(History, Vec<u64>),
+    Records(Box<Records<'a>>),
+    Export(Box<History>, Vec<u64>),
 }
 
 impl<'a> ForeignReader<'a> {
@@ -118,11 +118,11 @@ impl<'a> ForeignReader<'a> {
         let has_records = matches!(format, Format::Csv | Format::Records);
         if let Some(settings) = settings {
             let (history, lines) = exported::read(source, settings, options)?;
-            self.collected = Some(Collected::Export(history, lines));
+            self.collected = Some(Collected::Export(Box::new(history), lines));
             return Ok(());
         }
         let collected = self.collected.get_or_insert_with(|| match has_records {
-            true => Collected::Records(Records::new(options)),
+            true => Collected::Records(Box::new(Records::new(options))),
             false => Collected::Events(Box::new(Events::new(format, options))),
         });
         match collected {
@@ -139,14 +139,18 @@ impl<'a> ForeignReader<'a> {
     /// # Errors
     /// [`HistoryError`] names the line of an operation that does not fit the others.
     pub fn finish(self) -> Result<(History, Vec<u64>), HistoryError> {
+        let has_keywords = matches!(self.collected, Some(Collected::Events(_)));
         let (mut history, lines) = match self.collected {
             None => return Err(HistoryError::Empty),
             Some(Collected::Events(events)) => events.finish(self.next_line - 1)?,
             Some(Collected::Records(records)) => records.finish(self.next_line - 1)?,
-            Some(Collected::Export(history, lines)) => (history, lines),
+            Some(Collected::Export(history, lines)) => (*history, lines),
         };
         if let Some(word) = self.options.absent.as_ref().filter(|word| !word.is_null()) {
-            history.read_as_absent(word);
+            // A keyword is read without its colon.
+            let keyword =
+                word.as_str().and_then(|text| text.strip_prefix(':')).filter(|_| has_keywords);
+            history.read_as_absent(&keyword.map_or_else(|| word.clone(), Into::into));
         }
         Ok((history, lines))
     }

@@ -105,7 +105,8 @@ pub(super) fn settle_updates(
         }
         // Without a status, any other answer may be an error.
         let is_error = answer.as_str().and_then(Status::of_word).is_some();
-        if !is_echo && !is_zero(&answer) && (is_error || !notes.is_declared_ok) {
+        let is_sum = answer.is_number() && workload.ends_with("counter");
+        if !is_echo && !is_zero(&answer) && (is_error || is_sum || !notes.is_declared_ok) {
             let problem = not_an_outcome(&answer);
             return Err((position, format!("{problem}. If this {f} returns data, pass --model")));
         }
@@ -193,6 +194,25 @@ pub(super) fn unify_absent_values(operations: &mut [Operation], initial: &Value,
             }
             _ => {}
         }
+    }
+}
+
+/// Fails if a read omits its value although a key can hold 0, `""` or false, which Go's `omitempty` omits too.
+pub(super) fn refuse_omitted_zeros(
+    operations: &[Operation],
+    notes: &[Notes],
+    initial: &Value,
+) -> Result<(), Refusal> {
+    let Some(position) = notes.iter().position(|notes| notes.omits_value) else { return Ok(()) };
+    let mut stored = operations.iter().filter_map(written).chain([initial]);
+    match stored.find(|value| **value == 0 || **value == "" || **value == false) {
+        Some(zero) => Err((
+            position,
+            format!(
+                "this answer has no value, which may mean absent or {zero}; write it out, or pass `--absent '{zero}'`"
+            ),
+        )),
+        None => Ok(()),
     }
 }
 

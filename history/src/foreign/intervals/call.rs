@@ -45,6 +45,8 @@ pub(super) struct Notes {
     pub(super) has_output: bool,
     /// Whether that field was an envelope, although the function is beside it.
     pub(super) has_envelope: bool,
+    /// Whether a read has neither a value nor the flag `found`.
+    pub(super) omits_value: bool,
     /// The outcome that the answer names, unless the word was written as a value.
     pub(super) word: Option<Status>,
     /// The flags `found` and `ok` of the answer.
@@ -238,7 +240,7 @@ impl<'a> Interpreter<'a> {
                 // A query may have an argument only if that is Go's zero value, or repeats the answer.
                 if !is_zero(&input) && output.as_ref() != Some(&input) {
                     return Err(format!(
-                        "this {f} has the argument {}; put its key in `key`, and its answer in `result`",
+                        "this {f} has the argument {}; put its key in `key` and its answer in `result`, or name the fields with `--field`",
                         shortened(&value_text(&input))
                     ));
                 }
@@ -277,8 +279,9 @@ impl<'a> Interpreter<'a> {
         let found = flag(record.take(Field::Found))?;
         let swapped = flag(record.take(Field::Swapped))?;
         // Outside a cas, Go's `Ok: false` may be an unused field, a missing key or an error.
-        let is_false_unexplained =
-            swapped == Some(false) && found.is_none() && !notes.is_declared_ok;
+        let may_be_unused = notes.is_declared_ok && !notes.has_envelope;
+        let is_false_unexplained = swapped == Some(false) && found.is_none() && !may_be_unused;
+        notes.omits_value = record.omits_value && found.is_none() && is_query(f);
         notes.is_declared_ok |= swapped == Some(true);
         notes.flags = [found, swapped];
 

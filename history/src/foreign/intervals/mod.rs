@@ -256,6 +256,9 @@ impl<'a> Records<'a> {
     fn settle_answers(&mut self) -> Result<(), Refusal> {
         let History { operations, header, absent_assumed, .. } = &mut self.history;
         *absent_assumed = self.options.absent.is_none();
+        if *absent_assumed {
+            answers::refuse_omitted_zeros(operations, &self.notes, &header.initial)?;
+        }
         if header.workload == "set" {
             answers::refuse_surplus_removals(operations)?;
         }

@@ -105,6 +105,8 @@ pub(super) struct Record {
     values: [Option<Value>; Field::Ignored as usize],
     pub(super) start_unit: Option<i128>,
     pub(super) end_unit: Option<i128>,
+    /// Whether the envelope of the answer has no value, which then counts as null.
+    pub(super) omits_value: bool,
     pub(super) extras: Option<Box<Extras>>,
 }
 
@@ -147,6 +149,7 @@ impl Record {
     }
 
     pub(super) fn clear(&mut self) {
+        self.omits_value = false;
         self.values.iter_mut().filter(|slot| slot.is_some()).for_each(|slot| *slot = None);
     }
 
@@ -252,6 +255,7 @@ impl Record {
         }
         // Go's `omitempty` leaves out a value that does not exist. It cannot be elsewhere if all fields are understood.
         if self.unknown().len() == unknown_before && self.get(Field::Value).is_none() {
+            self.omits_value = !has_value;
             self.values[Field::Output as usize].get_or_insert_default();
         }
         Ok(true)

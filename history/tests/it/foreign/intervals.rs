@@ -316,6 +316,15 @@ fn what_could_be_misread_is_refused_with_its_line() {
             "record 2",
         ),
         (r#"{"a":[{"op":"w","v":1,"end":2,"call":1}],"b":[{"op":"w","end":2}]}"#, "a second array"),
+        ("op,value,result,ok,start,end\nadd,1,2,ok,1,2\nread,,2,ok,3,4\n", "--model"),
+        (
+            r#"{"op":"put","v":1,"status":"ok","result":{"ok":false},"call":1,"end":2}"#,
+            "returned false",
+        ),
+        (
+            r#"{"op":"put","v":0,"call":1,"end":2}{"op":"get","result":{},"call":3,"end":4}"#,
+            "absent or 0",
+        ),
         ("op,value,start,call,end\nwrite,1,1,0,2\n", "`call` means the same"),
         ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
         (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
