@@ -284,7 +284,7 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,write,a,1,503,,3,4", "`503` is not an outcome"),
         ("0,write,a,2,1,,3,4", "`1` is not an outcome"),
         ("0,write,a,{},not_ok,,3,4", "`not_ok` is not an outcome"),
-        ("0,enqueue,a,1,STORED,,3,4", "`STORED` is not an outcome"),
+        ("0,write,a,1,STORED,,3,4", "`STORED` is not an outcome"),
         ("0, write, a, x,,, 3, 4", "may be padding"),
         ("0,read,a,, ,,3,4", "only in its spaces"),
         ("0,write,a,1,false,,3,4", "can mean several things"),
