@@ -84,7 +84,9 @@ impl<S: Spec> Interner<S> {
     fn bytes(&self) -> u64 {
         let numbers =
             table_bytes(self.numbers.len(), self.numbers.capacity(), size_of::<StateId>());
-        self.heap + (self.states.capacity() * (size_of::<S>() + size_of::<u64>())) as u64 + numbers
+        let states = self.states.capacity() * size_of::<S>();
+        let hashes = self.hashes.capacity() * size_of::<u64>();
+        self.heap + (states + hashes) as u64 + numbers
     }
 
     pub(super) fn intern(&mut self, state: S) -> StateId {

@@ -10,6 +10,7 @@
 //!
 //! Rows are stored in one flat array and chained by (moment, linearized calls, state).
 
+use super::vectors::bytes_with;
 use crate::hash::{hash, table_bytes};
 use crate::problem::{BitField, NONE};
 use hashbrown::HashTable;
@@ -52,10 +53,10 @@ impl Memo<'_> {
         self.next.len()
     }
 
-    /// Returns the memory use in bytes.
+    /// Returns the memory use in bytes, with room for another configuration.
     pub(crate) fn bytes(&self) -> u64 {
         let heads = table_bytes(self.heads.len(), self.heads.capacity(), size_of::<u32>());
-        heads + (8 * self.rows.capacity() + 4 * self.next.capacity()) as u64
+        heads + bytes_with(&self.rows, self.width + 1) + bytes_with(&self.next, 1)
     }
 
     /// Adds a configuration unless a known one dominates it. Returns whether it was added, and how

@@ -65,7 +65,7 @@ use slots::{Slots, slots_in};
 use state_uses::StateUses;
 use sweeps::{Origin, Sweeps};
 use transitions::Transitions;
-use vectors::{emptied, filled};
+use vectors::{bytes_with, emptied, filled};
 
 /// The maximum size of a counterexample for which the confirming search is expected to finish.
 pub(crate) const MOST_CONFIRMED: usize = 60;
@@ -494,8 +494,7 @@ impl<'a> Search<'a> {
     fn bytes(&self) -> u64 {
         let saved = 8 * (self.saved.capacity() + 3 * self.moves.capacity() + self.path.capacity());
         let frames = self.frames.capacity() * size_of::<Frame>();
-        let origins = self.origins.capacity() * size_of::<Origin>();
-        (saved + frames + origins) as u64
+        (saved + frames) as u64 + bytes_with(&self.origins, 1)
     }
 
     /// Pushes the present configuration onto the stack. Its moves start at `next`.
