@@ -4,8 +4,9 @@
 //! serde parses each operation into its fields, and leaves their values as text. Duplicate fields are refused, because
 //! an answer could be lost. Numbers keep all their digits (see `exact`).
 
-use super::fields::{Field, FieldName, Title};
+use super::fields::{Field, FieldName, Title, folded};
 use super::format::of_object;
+use super::intervals::are_of_record;
 use super::source::{Block, Progress};
 use super::text::SyntaxError;
 use crate::exact;
@@ -14,6 +15,7 @@ use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAcce
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The fields of an object, each with the text of its value.
@@ -26,7 +28,32 @@ pub(super) struct Position {
     /// Whether the open array is a field of an object.
     is_enclosed: bool,
     /// The other fields of such objects.
-    pub(super) skipped: Vec<String>,
+    pub(super) skipped: BTreeSet<String>,
+}
+
+impl Position {
+    /// Notes the other fields of an object around an array. Fails if one says something about all its operations.
+    fn skip(
+        &mut self,
+        names: Vec<String>,
+        fields: &[FieldName],
+        at: usize,
+    ) -> Result<(), SyntaxError> {
+        for name in names {
+            let field = Title::parse(fields, &name).map(|title| title.field);
+            if matches!(field, Some(Field::Client | Field::Function | Field::Key))
+                || folded(&name).starts_with("initial")
+            {
+                let problem = format!(
+                    "`{name}` beside an array of operations is not read; give it to each operation, \
+                     or pass --initial for an initial value, and then pass `--field ignore={name}`"
+                );
+                return Err(SyntaxError::new(at, problem));
+            }
+            self.skipped.insert(name);
+        }
+        Ok(())
+    }
 }
 
 /// What may come next.
@@ -67,7 +94,7 @@ pub(super) fn parse<'a, T>(
             (Next::Anything, b'{') => match find_array(text, *at, fields)? {
                 (array, Some(skipped)) => {
                     state.is_enclosed = true;
-                    state.skipped.extend(skipped);
+                    state.skip(skipped, fields, *at)?;
                     (array + 1, Next::FirstItem)
                 }
                 (_, None) => (*at, Next::Operation),
@@ -87,7 +114,7 @@ pub(super) fn parse<'a, T>(
                     return Err(SyntaxError::new(end, problem));
                 }
                 state.is_enclosed = false;
-                state.skipped.append(&mut skipped);
+                state.skip(skipped, fields, *at)?;
                 (end + 1, Next::Anything)
             }
             (next, b'{') => {
@@ -124,7 +151,10 @@ fn find_array(
 ) -> Result<(usize, Option<Vec<String>>), SyntaxError> {
     let mut skipped = Vec::new();
     let end = skip_fields(text, at + 1, fields, &mut skipped)?;
-    Ok((end, (text.as_bytes()[end] == b'[').then_some(skipped)))
+    // An operation may have an array of its own, such as its retries.
+    let is_operation = are_of_record(skipped.iter().map(String::as_str), fields);
+    let has_array = text.as_bytes()[end] == b'[';
+    Ok((end, (has_array && !is_operation).then_some(skipped)))
 }
 
 /// Skips fields of an object, and adds their names to `skipped`. Returns the offset of the first array of operations,

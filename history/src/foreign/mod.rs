@@ -45,7 +45,7 @@ mod unsupported;
 mod workload;
 
 use crate::encoding::{self, BlockDecoder, Misfit};
-use crate::{Event, History, HistoryError, LONGEST_LINE_BYTES, read_jsonl};
+use crate::{Event, History, HistoryError, LONGEST_LINE_BYTES, Operation, read_jsonl};
 use assemble::Events;
 use intervals::Records;
 use source::{FIRST_BLOCK_BYTES, Source};
@@ -150,7 +150,14 @@ impl<'a> ForeignReader<'a> {
             // A keyword is read without its colon.
             let keyword =
                 word.as_str().and_then(|text| text.strip_prefix(':')).filter(|_| has_keywords);
-            history.read_as_absent(&keyword.map_or_else(|| word.clone(), Into::into));
+            let word = keyword.map_or_else(|| word.clone(), Into::into);
+            let is_enqueue = |it: &Operation| it.f == "enqueue" && it.input == word;
+            if let Some(position) = history.operations.iter().position(is_enqueue) {
+                let problem = "the word of --absent is enqueued here, so a dequeue that returns it \
+                               may have found it or nothing; record an empty queue as null";
+                return Err(Place { line: lines[position], column: 1 }.refuse(problem));
+            }
+            history.read_as_absent(&word);
         }
         Ok((history, lines))
     }

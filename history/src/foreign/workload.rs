@@ -188,6 +188,9 @@ fn first_fitting(
     let reads = if has("add") || has("remove") || has("contains") { operations } else { &[] };
     let lists = answers(reads, "read").filter(|value| value.is_array()).count();
     let numbers = answers(reads, "read").filter(|value| is_number(value)).count();
+    // A cell such as `1,2` may be a set, beside the set `1`.
+    let is_listing = |value: &&Value| value.as_str().is_some_and(|text| text.contains([',', ';']));
+    let is_counter = numbers > lists + answers(reads, "read").filter(is_listing).count();
     // If every read failed, the verdict is unknown for sets and counters alike.
     let every_read_failed = has("read") && answers(reads, "read").next().is_none();
     let is_set = lists > numbers || every_read_failed;
@@ -203,9 +206,9 @@ fn first_fitting(
         "kv" => has("delete"),
         "set" if has("remove") || has("contains") => numbers <= lists,
         "set" => has("add") && !has_final_reads && is_set,
-        "counter" => has("add") && !has_final_reads && numbers > lists,
+        "counter" => has("add") && !has_final_reads && is_counter,
         "g-set" => has("add") && has_final_reads && is_set,
-        "pn-counter" => has("add") && has_final_reads && numbers > lists,
+        "pn-counter" => has("add") && has_final_reads && is_counter,
         // Every history of a g-counter is also a history of a pn-counter.
         "g-counter" => false,
         "append" => (has_step("append") && !has_step("w")) || all_arguments("txn", has_only_reads),

@@ -5,7 +5,7 @@ use super::record::Titles;
 use super::status::{Status, is_zero, not_an_outcome};
 use crate::foreign::raw;
 use crate::foreign::scalar::shortened;
-use crate::{Name, Nanos, Operation, Outcome, value_text};
+use crate::{Header, Name, Nanos, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 
@@ -78,8 +78,14 @@ pub(super) fn settle_updates(
     notes: &[Notes],
     workload: &str,
 ) -> Result<(), Refusal> {
-    /// The first answer of a function with its flags, and whether all answers so far equal it, or repeat their arguments.
-    struct Seen(Value, [Option<bool>; 2], bool, bool);
+    /// The answers of one function so far.
+    struct Seen {
+        first: Value,
+        flags: [Option<bool>; 2],
+        are_equal: bool,
+        /// Whether each answer is a bare acknowledgement, or repeats its argument.
+        say_nothing: bool,
+    }
 
     // In these workloads, a write returns its revision, or whether its token was accepted.
     if matches!(workload, "watch" | "lock") {
@@ -111,15 +117,20 @@ pub(super) fn settle_updates(
             return Err((position, format!("{problem}. If this {f} returns data, pass --model")));
         }
 
-        let Some((_, Seen(first, flags, are_equal, are_echoes))) =
-            seen.iter_mut().find(|(known, _)| known.equals(f))
-        else {
-            seen.push((f.clone(), Seen(answer, notes.flags, true, is_echo)));
+        let says_nothing = is_echo || answer.is_null();
+        let Some((_, seen)) = seen.iter_mut().find(|(known, _)| known.equals(f)) else {
+            let first = Seen {
+                first: answer,
+                flags: notes.flags,
+                are_equal: true,
+                say_nothing: says_nothing,
+            };
+            seen.push((f.clone(), first));
             continue;
         };
-        *are_equal &= *first == answer;
-        *are_echoes &= is_echo;
-        if !(*are_equal || *are_echoes) || *flags != notes.flags {
+        seen.are_equal &= seen.first == answer;
+        seen.say_nothing &= says_nothing;
+        if !(seen.are_equal || seen.say_nothing) || seen.flags != notes.flags {
             return Err((position, updates_return_data(&format!("the answers of `{f}` differ"))));
         }
     }
@@ -143,23 +154,65 @@ fn updates_return_data(sign: &str) -> String {
     )
 }
 
-/// Fails if more removals of an element return true than there are adds of it, in case true means that it was there.
-pub(super) fn refuse_surplus_removals(operations: &[Operation]) -> Result<(), Refusal> {
-    let has_removed =
-        |it: &Operation| it.f == "remove" && it.answer().is_some_and(|answer| *answer == true);
-    if !operations.iter().any(has_removed) {
+/// Fails if true cannot be a mere acknowledgement without hiding a violation: an element or a key is removed, or an
+/// element is added, more often than the opposite can have happened before.
+pub(super) fn refuse_surplus_successes(
+    operations: &[Operation],
+    header: &Header,
+) -> Result<(), Refusal> {
+    let has_true = |f: &str| operations.iter().any(|it| it.f == f && is_true(it));
+    match header.workload.as_str() {
+        "set" => {
+            refuse_surplus(operations, "remove", &["add"], 0)?;
+            refuse_surplus(operations, "add", &["remove"], 1)
+        }
+        // The true of a write can only be an acknowledgement, and so is that of a delete then.
+        "kv" if !has_true("write") => {
+            let at_first = usize::from(!header.initial.is_null());
+            refuse_surplus(operations, "delete", &["write", "cas"], at_first)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn is_true(operation: &Operation) -> bool {
+    operation.answer().is_some_and(|answer| *answer == true)
+}
+
+/// Fails if `f` returns true more often than `at_first`, and once for each of the `opposites` that began before.
+fn refuse_surplus(
+    operations: &[Operation],
+    f: &str,
+    opposites: &[&str],
+    at_first: usize,
+) -> Result<(), Refusal> {
+    if !operations.iter().any(|it| it.f == f && is_true(it)) {
         return Ok(());
     }
-    let mut adds = HashMap::new();
-    for add in operations.iter().filter(|operation| operation.f == "add") {
-        *adds.entry((&add.key, &add.input)).or_insert(0) += 1;
+
+    // At equal times, an opposite comes first.
+    let mut events = Vec::new();
+    for (position, operation) in operations.iter().enumerate() {
+        if opposites.contains(&operation.f.as_str()) {
+            events.push((operation.start, false, position));
+        } else if operation.f == f && is_true(operation) {
+            events.extend(operation.end.map(|end| (end, true, position)));
+        }
     }
-    for (position, removal) in operations.iter().enumerate().filter(|(_, it)| has_removed(it)) {
-        let left = adds.entry((&removal.key, &removal.input)).or_insert(0);
-        *left -= 1;
-        if *left < 0 {
-            let sign = "more removals of this element return true than there are adds";
-            return Err((position, updates_return_data(sign)));
+    events.sort_unstable();
+
+    let mut allowed = HashMap::new();
+    for (_, is_success, position) in events {
+        let Operation { key, input, .. } = &operations[position];
+        let element = if f == "delete" { &Value::Null } else { input };
+        let left = allowed.entry((key, element)).or_insert(at_first);
+        match (is_success, *left) {
+            (false, _) => *left += 1,
+            (true, 1..) => *left -= 1,
+            (true, 0) => {
+                let sign = format!("this {f} returns true although it can have changed nothing");
+                return Err((position, updates_return_data(&sign)));
+            }
         }
     }
     Ok(())
@@ -209,7 +262,8 @@ pub(super) fn refuse_omitted_zeros(
         Some(zero) => Err((
             position,
             format!(
-                "this answer has no value, which may mean absent or {zero}; write it out, or pass `--absent '{zero}'`"
+                "this answer has no value, which may mean absent or {zero}; write it out, or pass \
+                 `--absent '{zero}'` for a key-value store"
             ),
         )),
         None => Ok(()),

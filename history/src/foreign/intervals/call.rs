@@ -56,6 +56,8 @@ pub(super) struct Notes {
 /// Converts the records of one block.
 pub(super) struct Interpreter<'a> {
     has_model: bool,
+    /// The caller's word for an absent value.
+    absent: Option<&'a Value>,
     pub(super) titles: Titles<'a>,
     functions: Memo<Name>,
     names: &'a mut NameInterner,
@@ -65,6 +67,7 @@ impl<'a> Interpreter<'a> {
     pub(super) fn new(options: &'a ForeignOptions, names: &'a mut NameInterner) -> Self {
         Self {
             has_model: options.has_model(),
+            absent: options.absent.as_ref(),
             titles: Titles::new(&options.fields),
             functions: Memo::new(),
             names,
@@ -81,7 +84,7 @@ impl<'a> Interpreter<'a> {
         let client = label(Field::Client).map(|it| with_key_text(it, |text| SmolStr::new(text)));
         let key = label(Field::Key).map(|it| with_key_text(it, |text| self.names.intern(text)));
 
-        let (mut status, error) = stated_status(record, &mut notes)?;
+        let (mut status, error) = stated_status(record, self.absent, &mut notes)?;
         let output = self.output(record, &f, &mut status, &mut notes);
         let (mut input, output) = self.values(record, &f, output)?;
         normalize_numbers(&mut input);
@@ -180,9 +183,13 @@ impl<'a> Interpreter<'a> {
         status: &mut Option<Status>,
         notes: &mut Notes,
     ) -> Option<Value> {
-        if let Some(answer) = record.take(Field::ReadOutput).filter(|_| !is_update(f)) {
-            notes.has_output = true;
-            return Some(answer);
+        if let Some(answer) = record.take(Field::ReadOutput) {
+            if !is_update(f) {
+                notes.has_output = true;
+                return Some(answer);
+            }
+            // The data of an update is dropped, but a word such as `timeout` is its outcome.
+            *status = status.or_else(|| answer.as_str().and_then(Status::of_word));
         }
         let output = record.take(Field::Output)?;
         notes.has_output = true;
@@ -315,13 +322,14 @@ fn usual_function(name: &str) -> String {
 pub(super) fn unclear_flag(f: &str) -> String {
     format!(
         "this {f} returned false, which can mean several things; give it the `status` fail, timeout \
-         or not_found, or check by your own model with --model"
+         or not_found, or pass `--field found=NAME` if false means absent, or --model to check it"
     )
 }
 
 /// Returns what the fields for the outcome say, and the text of the error.
 fn stated_status(
     record: &mut Record,
+    absent: Option<&Value>,
     notes: &mut Notes,
 ) -> Result<(Option<Status>, Option<String>), String> {
     let fields = [Field::Type, Field::Outcome, Field::Error, Field::TimedOut];
@@ -338,6 +346,9 @@ fn stated_status(
     let error = error.as_ref().and_then(status::error_text);
     // The text of an error does not promise that the operation had no effect.
     let by_error = error.as_deref().map(|error| {
+        if absent.is_some_and(|word| word == error) {
+            return Status::NotFound;
+        }
         Status::of_word(error).filter(|it| *it != Status::Fail).unwrap_or(Status::Error)
     });
     let has_timed_out = flag(timed_out)? == Some(true);

@@ -98,13 +98,11 @@ impl Clients {
             let mut unnamed = Client::default();
             let client = clients.get_mut(position_of(operation)).unwrap_or(&mut unnamed);
             // Equal times are concurrent, unless the client is sequential and its starts give the order.
-            let may_touch = !client.has_overlaps && client.last_start < Some(operation.start);
+            let starts_later = client.last_start.is_none_or(|last| last < operation.start);
+            let may_touch = !client.has_overlaps && starts_later;
+            let first_busy_end = if may_touch { operation.start + 1 } else { operation.start };
             // The client's process that ended last before this operation goes on.
-            let free = client
-                .ends
-                .range(..(operation.start + u64::from(may_touch), 0))
-                .next_back()
-                .copied();
+            let free = client.ends.range(..(first_busy_end, 0)).next_back().copied();
             if let Some(free) = free {
                 client.ends.remove(&free);
                 history.has_equal_times |= free.0 == operation.start;
@@ -113,7 +111,9 @@ impl Clients {
             let own = free.map(|(_, process)| process).or(client.unused.take());
             let is_unordered = own.is_none() && !client.ends.is_empty();
             let is_unnamed = own.is_none() && client.last_start.is_none();
-            if own.is_none() && is_personal || needs_sessions && (is_unordered || is_unnamed) {
+            let lacks_owner = is_personal && own.is_none();
+            let lacks_session = needs_sessions && (is_unordered || is_unnamed);
+            if lacks_owner || lacks_session {
                 let problem = "this check depends on the order within each client, so each operation \
                                needs a `client` whose earlier operations have ended; pass `--field \
                                client=NAME`, use a finer clock, or use a new client after a timeout";

@@ -173,7 +173,8 @@ impl<'a> Records<'a> {
         let unknown = self.unknown.names();
         if self.intervals.iter().all(|interval| interval.end.is_none()) {
             let found = if unknown.is_empty() { "none".to_owned() } else { listed(&unknown) };
-            let problem = "no operation has an end; name its field with `--field end=NAME`";
+            let problem = "no operation has an end; name the field with that time, which cannot be a \
+                           duration, with `--field end=NAME`";
             return Err((0, format!("{problem} (unknown fields: {found})")));
         }
 
@@ -189,7 +190,8 @@ impl<'a> Records<'a> {
         if errors > 0 {
             warnings.push(format!(
                 "{errors} of the operations ended with an error, and may have taken effect; give \
-                 the outcome `fail` to those that certainly did not"
+                 the outcome `fail` to those that certainly did not. If the error of a read means \
+                 that it found nothing, pass `--absent ERROR`, or `--field found=NAME` for a flag"
             ));
         }
 
@@ -259,9 +261,7 @@ impl<'a> Records<'a> {
         if *absent_assumed {
             answers::refuse_omitted_zeros(operations, &self.notes, &header.initial)?;
         }
-        if header.workload == "set" {
-            answers::refuse_surplus_removals(operations)?;
-        }
+        answers::refuse_surplus_successes(operations, header)?;
         answers::settle_updates(operations, &self.notes, &header.workload)?;
         let compares_cells = self.has_table && !header.workload.ends_with("counter");
         if compares_cells {

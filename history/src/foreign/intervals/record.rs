@@ -1,7 +1,8 @@
 //! One operation as it was written, with its fields sorted by their meanings.
 //!
 //! An argument or an answer may be an *envelope*: an object whose fields belong to the record, as `Input` and `Output`
-//! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields have a meaning.
+//! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields are parts of an
+//! argument or an answer.
 
 use super::status::{Status, is_zero};
 use crate::Name;
@@ -222,8 +223,12 @@ impl Record {
         is_nested: bool,
     ) -> Result<bool, String> {
         let is_envelope = |input: &mut Value| {
-            let mut has_meaning = |name: &String| titles.in_input(name).is_some();
-            input.as_object().is_some_and(|fields| is_nested || fields.keys().all(&mut has_meaning))
+            // Beside a function, a field such as `type` or `worker` belongs to a written object.
+            let mut is_argument = |name: &String| {
+                use Field::{Expected, Ignored, Input, Key, New};
+                matches!(titles.in_input(name), Some(Key | Input | Expected | New | Ignored))
+            };
+            input.as_object().is_some_and(|fields| is_nested || fields.keys().all(&mut is_argument))
         };
         if let Some(Value::Object(input)) = self.values[Field::Input as usize].take_if(is_envelope)
         {

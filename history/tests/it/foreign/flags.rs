@@ -58,6 +58,31 @@ fn a_doubt_is_refused_until_a_field_is_named() {
             "remove - 5 → ok null",
         ),
         (
+            "op,value,result",
+            "add,5,true remove,5,true remove,5,true add,5,true",
+            "read-result=result",
+            "add - 5 → ok null",
+        ),
+        (
+            "op,value,result",
+            "add,5,true add,5,true remove,5,true",
+            "read-result=result",
+            "remove - 5 → ok null",
+        ),
+        (
+            "op,value,result",
+            "write,1, delete,,true delete,,true",
+            "read-result=result",
+            "delete - null → ok null",
+        ),
+        // The flag drops the data of updates, and keeps their outcomes.
+        (
+            "op,value,result",
+            "write,1,7 write,2,timeout",
+            "read-result=result",
+            "write - 2 → info -",
+        ),
+        (
             "op,value,found",
             "write,1, delete,,true delete,,false",
             "ignore=found",
@@ -134,4 +159,59 @@ fn a_promise_about_sessions_needs_the_order_of_each_client() {
         let options = ForeignOptions { needs_sessions: true, ..options(Format::Csv) };
         assert_eq!(read_foreign(text.as_bytes(), &options).is_ok(), is_read, "{text}");
     }
+}
+
+#[test]
+fn acknowledgements_may_differ_if_they_say_nothing() {
+    for (rows, why) in [
+        ("write,1,1 write,2,ok write,3,", "one write repeats its argument"),
+        ("write,1,true delete,,true delete,,true", "a write returns true as well"),
+        ("add,5,true remove,5,true add,5,true", "each operation changes the set"),
+    ] {
+        let history = with_fields(&table("op,value,result", rows), "");
+        assert!(history.is_ok(), "{why}: {history:?}");
+    }
+}
+
+#[test]
+fn an_object_around_the_operations_hides_nothing() {
+    let write = r#""op":"write","value":1,"start":1,"end":2"#;
+    for name in ["key", "client", "initial"] {
+        for text in [
+            format!(r#"{{"{name}":5,"ops":[{{{write}}}]}}"#),
+            format!(r#"{{"ops":[{{{write}}}],"{name}":5}}"#),
+        ] {
+            assert!(with_fields(&text, "").is_err(), "{text}");
+            assert!(with_fields(&text, &format!("ignore={name}")).is_ok(), "{text}");
+        }
+    }
+
+    let text = format!(
+        r#"{{"client":0,"op":"write","value":2,"start":5,"end":6,"retries":[{{{write}}}]}}"#
+    );
+    let history = with_fields(&text, "ignore=x").unwrap();
+    assert_eq!(all_said(&history), ["0 write - 2 → ok null"], "the object is an operation itself");
+}
+
+#[test]
+fn a_written_object_keeps_its_fields() {
+    let text = r#"{"client":0,"op":"write","input":{"type":"a","value":1},"start":1,"end":2}"#;
+    let history = with_fields(text, "").unwrap();
+    assert_eq!(history.operations[0].input, json!({"type": "a", "value": 1}));
+}
+
+#[test]
+fn the_word_for_an_absent_value_may_be_an_error_and_no_item() {
+    let read = |text: &str| {
+        let options = ForeignOptions { absent: Some(json!("gone")), ..options(Format::Csv) };
+        read_foreign(text.as_bytes(), &options)
+    };
+    let history = read(&table("op,value,error", "write,1, read,,gone")).unwrap();
+    assert_eq!(all_said(&history)[1], "0 read - null → ok null");
+    assert!(read(&table("op,value", "enqueue,gone dequeue,gone")).is_err());
+}
+
+#[test]
+fn texts_are_no_sign_of_a_counter() {
+    assert!(with_fields(&table("op,value", "add,1 read,1 add,2 read,1;2"), "").is_err());
 }

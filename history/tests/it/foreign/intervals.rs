@@ -296,13 +296,13 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ("0,cas,a,[1,2],true,,3,4", "has 9 cells"),
         ("0,read,a,1,3,4", "has 6 cells"),
         ("0,write,a,\"1,,,3,4", "never closed"),
-        ("0,acquire,a,,,,1,4", "needs a `client`"),
     ] {
         let error = detect_and_read(format!("{TITLES}0,write,a,1,,,1,2\n{row}\n")).unwrap_err();
         let error = error.to_string();
         assert!(error.starts_with("line 3, ") && error.contains(problem), "{row}: {error}");
     }
     for (text, problem) in [
+        ("client,op,start,end\n0,acquire,1,3\n0,acquire,2,4\n", "needs a `client`"),
         ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
         ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "which no read has"),
         ("op;value;result;start;end\nwrite;1,500;;1;2\nread;;1500;3;4\n", "the same format"),
