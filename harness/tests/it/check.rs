@@ -270,7 +270,7 @@ fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
     );
 
     for (file, kibibytes, codes, why) in [
-        ("long.csv", 60_000, &[2][..], "the check sees the limit coming"),
+        ("long.csv", 110_000, &[2][..], "the check sees the limit coming"),
         ("wide.edn", 100_000, &[2, 255], "one operation may need all memory at once"),
     ] {
         let line = format!("ulimit -d {kibibytes}; exec \"$0\" check {file}");
