@@ -368,7 +368,7 @@ fn one_record_for_each_operation_is_judged() {
     let place = Place::new();
     for (second_write, code, why) in [
         ("ok,3,4", 1, "7 replaced 3 before the read began"),
-        ("ok,3,5", 0, "the write ends as the read begins, so they are concurrent"),
+        ("ok,3,5", 1, "the write ends as the read begins, and one client makes both"),
         ("timeout,3,4", 0, "the write may never have happened"),
     ] {
         let rows = format!("0,read,3,ok,5,6\n0,write,3,ok,1,2\n0,write,7,{second_write}\n");
