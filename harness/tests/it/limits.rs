@@ -48,8 +48,10 @@ fn the_budget_ends_endless_input() {
 }
 
 #[test]
-fn the_memory_limit_ends_endless_comments() {
-    let left = check_endless("--format edn --memory 64MiB", b"", b"; comment\n");
+fn the_memory_limit_ends_endless_operations() {
+    let read =
+        b"{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value nil}\n";
+    let left = check_endless("--format edn --memory 64MiB", b"", read);
     assert!(left.code == 2 && left.stdout.contains("memory limit of 64 MiB"), "{left:?}");
 }
 

@@ -79,7 +79,7 @@ pub(super) fn settle_updates(
     workload: &str,
 ) -> Result<(), Refusal> {
     /// The answers of one function so far.
-    struct Seen {
+    struct UpdateAnswers {
         first: Value,
         flags: [Option<bool>; 2],
         are_equal: bool,
@@ -92,7 +92,7 @@ pub(super) fn settle_updates(
         return Ok(());
     }
 
-    let mut seen: Vec<(Name, Seen)> = Vec::new();
+    let mut seen: Vec<(Name, UpdateAnswers)> = Vec::new();
     for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
         let Operation { f, input, outcome: Outcome::Ok { value, .. }, .. } = operation else {
             continue;
@@ -119,7 +119,7 @@ pub(super) fn settle_updates(
 
         let says_nothing = is_echo || answer.is_null();
         let Some((_, seen)) = seen.iter_mut().find(|(known, _)| known.equals(f)) else {
-            let first = Seen {
+            let first = UpdateAnswers {
                 first: answer,
                 flags: notes.flags,
                 are_equal: true,

@@ -36,52 +36,6 @@ fn a_doubt_is_refused_until_a_field_is_named() {
         ("op,value,status,timeout", "write,1,ok,1", "ignore=timeout", "write - 1 → ok null"),
         ("op,value,status,err", "write,1,ok,0.1", "ignore=err", "write - 1 → ok null"),
         ("op,value,old", "write,1, write,2,1", "ignore=old", "write - 2 → ok null"),
-        // The answers of updates are data.
-        (
-            "op,value,result,ok",
-            "write,5,,ok write,6,5,ok",
-            "read-result=result",
-            "write - 6 → ok null",
-        ),
-        (
-            "op,value,result,ok",
-            "add,1,1,ok add,1,2,ok read,,2,ok",
-            "read-result=result",
-            "read - null → ok 2",
-        ),
-        ("op,value,result,ok", "enqueue,1,false,ok", "read-result=result", "enqueue - 1 → ok null"),
-        ("op,value,result,ok", "write,1,rejected,ok", "read-result=result", "write - 1 → ok null"),
-        (
-            "op,value,result",
-            "add,5,true remove,5,true remove,5,true",
-            "read-result=result",
-            "remove - 5 → ok null",
-        ),
-        (
-            "op,value,result",
-            "add,5,true remove,5,true remove,5,true add,5,true",
-            "read-result=result",
-            "add - 5 → ok null",
-        ),
-        (
-            "op,value,result",
-            "add,5,true add,5,true remove,5,true",
-            "read-result=result",
-            "remove - 5 → ok null",
-        ),
-        (
-            "op,value,result",
-            "write,1, delete,,true delete,,true",
-            "read-result=result",
-            "delete - null → ok null",
-        ),
-        // The flag drops the data of updates, and keeps their outcomes.
-        (
-            "op,value,result",
-            "write,1,7 write,2,timeout",
-            "read-result=result",
-            "write - 2 → info -",
-        ),
         (
             "op,value,found",
             "write,1, delete,,true delete,,false",
@@ -106,6 +60,30 @@ fn a_doubt_is_refused_until_a_field_is_named() {
         assert!(with_fields(&text, "").is_err(), "{text}");
         let history = with_fields(&text, field).unwrap();
         assert_eq!(all_said(&history).pop().unwrap(), format!("0 {last}"), "{text}");
+    }
+}
+
+#[test]
+fn answers_of_updates_are_refused_until_they_are_dropped() {
+    for (rows, last, why) in [
+        ("write,5,,ok write,6,5,ok", "write - 6 → ok null", "a write returns the old value"),
+        ("add,1,1,ok add,1,2,ok read,,2,ok", "read - null → ok 2", "an add returns the sum"),
+        ("enqueue,1,false,ok", "enqueue - 1 → ok null", "the queue may have been full"),
+        ("write,1,rejected,ok", "write - 1 → ok null", "the status decides"),
+        ("write,1,7, write,2,timeout,", "write - 2 → info -", "without a status, the word does"),
+        ("add,5,true, remove,5,true, remove,5,true,", "remove - 5 → ok null", "5 goes twice"),
+        (
+            "add,5,, remove,5,true, remove,5,true, add,5,,",
+            "add - 5 → ok null",
+            "5 returns too late",
+        ),
+        ("add,5,true, add,5,true, remove,5,true,", "remove - 5 → ok null", "5 is new twice"),
+        ("write,1,, delete,,true, delete,,true,", "delete - null → ok null", "the key goes twice"),
+    ] {
+        let text = table("op,value,result,status", rows);
+        assert!(with_fields(&text, "").is_err(), "{why}");
+        let history = with_fields(&text, "read-result=result").unwrap();
+        assert_eq!(all_said(&history).pop().unwrap(), format!("0 {last}"), "{why}");
     }
 }
 
