@@ -8,6 +8,7 @@
 //! the lookup falls back to the hash map, which is resistant to hash flooding.
 
 use crate::exact::{is_exact_number_text, parse_value, value_text};
+use core::fmt::NumBuffer;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use std::borrow::Borrow;
@@ -67,7 +68,7 @@ pub fn key_text(value: &Value) -> String {
 /// Like [`key_text`], but passes the text to `convert`, and allocates nothing for the usual keys.
 pub(crate) fn with_key_text<T>(key: &Value, convert: impl FnOnce(&str) -> T) -> T {
     match (key.as_i64(), key.as_str()) {
-        (Some(number), _) => convert(itoa::Buffer::new().format(number)),
+        (Some(number), _) => convert(number.format_into(&mut NumBuffer::new())),
         (_, Some(text)) if !is_text_of_another(text) => convert(text),
         _ => convert(&value_text(key)),
     }

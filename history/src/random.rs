@@ -5,7 +5,7 @@
 //! seed must give the same plan for years. A golden test checks this.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::time::Duration;
 
 /// A stream of random values.

@@ -1,7 +1,7 @@
 //! Generates histories of a key-value store with reads, and writes of unique values.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::HashMap;
 
 const CLIENTS: u64 = 50;

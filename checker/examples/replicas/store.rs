@@ -1,7 +1,7 @@
 //! Simulates three replicas under partitions. Each design keeps one model, and no stronger one.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 const REPLICAS: usize = 3;
 /// How many steps a partition lasts, and the time between two partitions.

@@ -4,7 +4,7 @@ use super::Plain;
 use crate::specs::register::{Op, Ret};
 use crate::{Answer, Call, SequentialSpec};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 pub(crate) struct Draw(ChaCha8Rng);
 

@@ -21,7 +21,8 @@ impl Value {
     }
 
     fn field(&self, name: &str) -> Option<&Value> {
-        self.items().chunks_exact(2).find(|pair| pair[0].text() == name).map(|pair| &pair[1])
+        let (pairs, _) = self.items().as_chunks();
+        pairs.iter().find(|[key, _]| key.text() == name).map(|[_, value]| value)
     }
 }
 

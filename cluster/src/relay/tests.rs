@@ -85,7 +85,7 @@ impl Cluster {
         for effect in effects {
             match self.layer(id).intercept(effect) {
                 Some(Effect::Send(message)) => {
-                    let size = postcard::to_stdvec(&message).unwrap().len();
+                    let size = postcard::to_vec(&message).unwrap().len();
                     self.send(id, message.to, size, Arrival::Direct(message));
                 }
                 Some(Effect::Persist(batch)) => {
@@ -123,7 +123,7 @@ impl Cluster {
             for output in self.layer(id).flush(applied) {
                 match output {
                     Output::Send(to, packet) => {
-                        let bytes = postcard::to_stdvec(&packet).unwrap();
+                        let bytes = postcard::to_vec(&packet).unwrap();
                         let packet = postcard::from_bytes(&bytes).unwrap();
                         self.send(id, to, bytes.len(), Arrival::Packet(id, packet));
                     }

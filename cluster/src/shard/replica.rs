@@ -231,7 +231,7 @@ impl Replica {
                 // `vote_early` acts only for a deliberate bug.
                 self.vote_early(&call, &proposals, context);
                 claimed.extend(call.claim());
-                let command = postcard::to_stdvec(&call.request).unwrap_or_default().into();
+                let command = postcard::to_vec(&call.request).unwrap_or_default().into();
                 proposals.push(Proposal { tag: self.next_tag, command });
             }
             self.submitted.insert(self.next_tag, call);

@@ -1,7 +1,7 @@
 //! Random number streams, one for each purpose, all derived from the seed of the run.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// The purpose of a random stream. Drawing from one stream does not affect the other streams.
 #[derive(Clone, Copy, Debug)]

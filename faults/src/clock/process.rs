@@ -26,8 +26,9 @@ impl Process {
         let words: Vec<u64> =
             auxiliary.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
         // The auxiliary vector consists of pairs of a key and a value.
-        let base = match words.chunks_exact(2).find(|pair| pair[0] == libc::AT_SYSINFO_EHDR) {
-            Some(pair) => pair[1],
+        let (pairs, _) = words.as_chunks();
+        let base = match pairs.iter().find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) {
+            Some([_, value]) => *value,
             None if words.iter().all(|word| *word == 0) => return Err(ErrorKind::NotFound.into()),
             None => return Err(io::Error::other("it is not a 64-bit program")),
         };

@@ -264,7 +264,7 @@ async fn replay(relays: &[Arc<RelayLink>]) {
     let Some(rules) = relays.first().map(|relay| &relay.rules) else { return };
     let mut ticks = interval(REPLAY_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for moment in 0.. {
+    for moment in 0..=u64::MAX {
         rules.await_replays().await;
         ticks.tick().await;
         for relay in relays {

@@ -38,7 +38,7 @@ use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -306,10 +306,8 @@ impl Port {
         loop {
             let state = self.state.borrow();
             let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
-            let accepted = accept4(state.listener.as_ref()?.as_raw_fd(), flags).ok()?;
+            let accepted = accept4(state.listener.as_ref()?, flags).ok()?;
             drop(state);
-            // SAFETY: accept4 has just created this descriptor, and nothing else owns it.
-            let accepted = unsafe { OwnedFd::from_raw_fd(accepted) };
             let stream = TcpStream::from_std(accepted.into()).ok()?;
             if !self.is_filler(&stream) {
                 return Some(stream);

@@ -157,7 +157,7 @@ async fn execute(
         .map_err(|e| format!("the output of the run cannot be read: {e}"))?;
     tracing::debug!("`{run}` ended ({})", output.status);
 
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+    let errors = String::from_utf8_lossy_owned(output.stderr);
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
     let document = document.filter(|document| !document.provisional).unwrap_or_else(|| {
         let joined_errors: String = errors.lines().flat_map(|line| ["; ", line.trim()]).collect();

@@ -45,8 +45,7 @@ pub(super) fn note(
 /// Returns a hint for each file that the logs or `texts` miss, and that the host has.
 fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
     let logs = folder.logs().into_iter().filter_map(|log| fs::read(log.path).ok());
-    let logs: Vec<String> =
-        logs.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();
+    let logs: Vec<String> = logs.map(String::from_utf8_lossy_owned).collect();
     let mut hints = BTreeSet::new();
     let all_texts = texts.iter().copied().chain(logs.iter().map(String::as_str));
     for line in all_texts.flat_map(str::lines) {

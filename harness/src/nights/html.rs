@@ -6,7 +6,7 @@ use super::record::RecordedFailure;
 use super::record::RunRecord;
 use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use reader::output::report::markup::{badge, document, paragraphs, sign, table};
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::escaped;
@@ -27,7 +27,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let about_moments = "The counts include earlier runs. Once they stop growing, more runs reach no new injection points.";
 
     let body = html! {
-        style { (PreEscaped(include_str!("night.css"))) }
+        style { (Html::from_already_escaped_const(include_str!("night.css"))) }
         main class="night" {
             section class={ "top " (summary.verdict.to_string()) } {
                 p class="run" {
@@ -50,10 +50,13 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
 }
 
 /// Renders a section, or nothing if its table is empty. A wide table can be scrolled, including by keyboard.
-fn section(title: &str, note: &str, table: Markup) -> Markup {
+fn section(title: &str, note: &str, table: Html) -> Html {
+    let table = table.into_string();
     html! {
-        @if !table.0.is_empty() {
-            section tabindex="0" aria-label=(title) { h2 { (title) } p class="note" { (note) } (table) }
+        @if !table.is_empty() {
+            section tabindex="0" aria-label=(title) {
+                h2 { (title) } p class="note" { (note) } (Html::from_already_escaped(table))
+            }
         }
     }
 }
@@ -61,11 +64,11 @@ fn section(title: &str, note: &str, table: Markup) -> Markup {
 fn failures<'a>(
     summary: &NightSummary<'_>,
     rows: impl Iterator<Item = &'a FailureRow<'a>>,
-) -> Markup {
+) -> Html {
     html! { @for row in rows { article { (failure(summary, row)) } } }
 }
 
-fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
+fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Html {
     let (word, colour) = row.badge();
     let RecordedFailure { failure, proof, promise, .. } = row.group.example().recorded;
     html! {
@@ -90,7 +93,7 @@ fn failure(summary: &NightSummary<'_>, row: &FailureRow<'_>) -> Markup {
 }
 
 /// Renders how many of the `runs` of one night had a failure, with the date.
-fn strip_cell(night: &NightCounts<'_>, runs: usize) -> Markup {
+fn strip_cell(night: &NightCounts<'_>, runs: usize) -> Html {
     let colour = match night {
         NightCounts { failed: 1.., .. } => "invalid",
         NightCounts { passed: 1.., .. } => "valid",
@@ -105,7 +108,7 @@ fn strip_cell(night: &NightCounts<'_>, runs: usize) -> Markup {
 }
 
 /// Renders a row for each night. A bar compares each value with the largest in its column.
-fn trend(summary: &NightSummary<'_>) -> Markup {
+fn trend(summary: &NightSummary<'_>) -> Html {
     let nights = summary.trend();
     let largest_in = |column: usize| {
         let values = nights.iter().map(|night| &night[column]).map(|(_text, value)| *value);
@@ -130,7 +133,7 @@ fn trend(summary: &NightSummary<'_>) -> Markup {
 }
 
 /// Renders how many moments each command has seen and struck, and how these counts have grown over its runs.
-fn moments(summary: &NightSummary<'_>) -> Markup {
+fn moments(summary: &NightSummary<'_>) -> Html {
     /// How many of a command's runs show the growth.
     const STEPS: usize = 8;
     let rows = html! {
@@ -153,7 +156,7 @@ fn moments(summary: &NightSummary<'_>) -> Markup {
     table(&["command", "reached", "tested", "never tested", "growth"], rows)
 }
 
-fn all_runs(summary: &NightSummary<'_>) -> Markup {
+fn all_runs(summary: &NightSummary<'_>) -> Html {
     let rows = html! {
         @for combination in &summary.combinations {
             tr {
@@ -169,7 +172,7 @@ fn all_runs(summary: &NightSummary<'_>) -> Markup {
 }
 
 /// Renders the run count as a `<details>` element that expands to a link for each run.
-fn seeds(journal: &NightJournal, runs: &[&RunRecord]) -> Markup {
+fn seeds(journal: &NightJournal, runs: &[&RunRecord]) -> Html {
     let label = |run: &RunRecord| match run.verdict {
         Verdict::Valid => run.seed.to_string(),
         verdict => format!("{}{}", sign(verdict), run.seed),
@@ -182,7 +185,7 @@ fn seeds(journal: &NightJournal, runs: &[&RunRecord]) -> Markup {
     }
 }
 
-fn link(journal: &NightJournal, run: &RunRecord, text: &str) -> Markup {
+fn link(journal: &NightJournal, run: &RunRecord, text: &str) -> Html {
     // A run that ended with an error may have no report.
     let file = if run.verdict == Verdict::Error { "" } else { "report.html" };
     let steered =

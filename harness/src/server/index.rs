@@ -1,7 +1,7 @@
 //! The first page of the server: the nights, the shrunk runs and the runs of a folder.
 
 use crate::nights::{self, journal::NightJournal, journal::RUNS, series};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reader::output::report::markup;
 use reader::output::terminal::status::thousands;
@@ -39,7 +39,7 @@ pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[Pa
                 @if results.join(series::PAGE).is_file() {
                     p { a href=(series::PAGE) { "The failures of the latest series" } }
                 }
-                (PreEscaped(include_str!("filter.html")))
+                (Html::from_already_escaped_const(include_str!("filter.html")))
                 @if !nights.is_empty() {
                     h2 { "Nights" }
                     (markup::table(&["night", "verdict", "finding", "runs"], night_rows))
@@ -66,7 +66,7 @@ fn shrunk_runs(runs: &[RunFolder], nights: &[PathBuf]) -> Vec<RunFolder> {
 
 type Link<'a> = &'a dyn Fn(&Path) -> String;
 
-fn night_row(folder: &Path, link: Link<'_>) -> Markup {
+fn night_row(folder: &Path, link: Link<'_>) -> Html {
     let name = printable(&folder.file_name().unwrap_or_default().to_string_lossy());
     html! {
         tr {
@@ -85,7 +85,7 @@ fn night_row(folder: &Path, link: Link<'_>) -> Markup {
 }
 
 /// Returns the cells with the name, the verdict and the headline of a run, and the verdict document.
-fn finding(run: &RunFolder, link: Link<'_>) -> (Markup, VerdictDocument) {
+fn finding(run: &RunFolder, link: Link<'_>) -> (Html, VerdictDocument) {
     let name = run.name();
     let verdict = read_verdict(run).unwrap_or_else(|| VerdictDocument::provisional(&name));
     let cells = html! {
@@ -96,7 +96,7 @@ fn finding(run: &RunFolder, link: Link<'_>) -> (Markup, VerdictDocument) {
     (cells, verdict)
 }
 
-fn shrunk_row(run: &RunFolder, link: Link<'_>) -> Markup {
+fn shrunk_row(run: &RunFolder, link: Link<'_>) -> Html {
     // The schedule begins with a comment that says how often it failed.
     let schedule = fs::read_to_string(run.shrunk_schedule()).unwrap_or_default();
     let result =
@@ -115,7 +115,7 @@ fn shrunk_row(run: &RunFolder, link: Link<'_>) -> Markup {
     }
 }
 
-fn run_row(run: &RunFolder, link: Link<'_>) -> Markup {
+fn run_row(run: &RunFolder, link: Link<'_>) -> Html {
     let (cells, verdict) = finding(run, link);
     // The plan is read as plain JSON, because it may be of any version.
     let plan = fs::read(run.plan_json()).unwrap_or_default();

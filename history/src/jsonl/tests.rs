@@ -6,7 +6,7 @@ use super::read::{read_in_blocks, utf8};
 use super::{LONGEST_LINE_BYTES, parse, scan};
 use crate::{Event, History, HistoryError, Order, read_jsonl};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::io::{self, Read};
 
 struct Random(ChaCha8Rng);

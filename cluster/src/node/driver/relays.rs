@@ -139,7 +139,7 @@ impl Driver {
             match output {
                 Output::Send(to, packet) => {
                     // Encoding into a vector cannot fail.
-                    let Ok(bytes) = postcard::to_stdvec(&packet) else { continue };
+                    let Ok(bytes) = postcard::to_vec(&packet) else { continue };
                     self.relays.transport.send_frame(to, Content::Relay(bytes.into()));
                 }
                 Output::Read(effect) => self.responder.carry_out(effect, self.raft.term()),

@@ -166,6 +166,6 @@ fn status((status, machine): (ReplicaStatus, Machine), with_digest: bool) -> Rep
         Phase::Frozen => ShardPhase::Frozen,
     };
     let digest =
-        with_digest.then(|| crc32c::crc32c(&postcard::to_stdvec(&machine).unwrap_or_default()));
+        with_digest.then(|| crc32c::crc32c(&postcard::to_vec(&machine).unwrap_or_default()));
     ReplicaStatus { phase: phase.into(), keys, prepared, undelivered, digest, ..status }
 }

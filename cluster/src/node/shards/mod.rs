@@ -335,7 +335,9 @@ impl ShardDriver {
             let mut frame = Vec::new();
             let count = letters.len();
             for (number, letter) in (1..).zip(letters) {
-                frame = postcard::to_extend(&letter, frame).unwrap_or_default();
+                if postcard::to_extend(&letter, &mut frame).is_err() {
+                    frame.clear();
+                }
                 let is_last = number == count;
                 if frame.len() >= FRAME_BYTES || is_last {
                     self.transport

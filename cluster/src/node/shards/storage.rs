@@ -208,7 +208,8 @@ impl Storage {
             return Ok(());
         }
         let failed = |error: &dyn std::error::Error| NodeError::Storage(error.to_string());
-        let bytes = postcard::to_extend(records, vec![VERSION]).map_err(|error| failed(&error))?;
+        let mut bytes = vec![VERSION];
+        postcard::to_extend(records, &mut bytes).map_err(|error| failed(&error))?;
         self.written.writes += 1;
         self.written.bytes += bytes.len() as u64;
         let entries =
@@ -282,7 +283,8 @@ fn decode(bytes: &[u8]) -> Option<Checkpoint> {
 
 /// Durably replaces the checkpoint, and returns its size.
 fn write(disk: &dyn Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
-    let mut bytes = postcard::to_extend(checkpoint, MAGIC.to_vec()).map_err(io::Error::other)?;
+    let mut bytes = MAGIC.to_vec();
+    postcard::to_extend(checkpoint, &mut bytes).map_err(io::Error::other)?;
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     let mut file = disk.create_empty(TEMPORARY)?;
     for (offset, chunk) in (0..).step_by(CHUNK_BYTES).zip(bytes.chunks(CHUNK_BYTES)) {

@@ -31,7 +31,7 @@ impl MapView {
     pub(crate) fn replace(&self, next: &ShardMap) -> RequestKind {
         let key = Bytes::from_static(&MAP_KEY);
         let from = self.stored.clone();
-        let to = postcard::to_stdvec(next).unwrap_or_default().into();
+        let to = postcard::to_vec(next).unwrap_or_default().into();
         let action = Action::Cas { key, from, to, decided: false };
         RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
     }

@@ -11,7 +11,7 @@ use super::network::Network;
 use cluster::bug::{Bug, Bugs};
 use cluster::raft::{Change, Effect, Entry, Event, NodeId, Raft, Role, Term, Timer};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 
 const NODES: u64 = 6;

@@ -12,7 +12,7 @@ use super::network::{Network, SnapshotTransfer};
 use cluster::bug::{Bug, Bugs, Mark};
 use cluster::raft::{Effect, Entry, NodeId, Role, Timer};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 
 /// How often each kind of event occurred in a run.

@@ -466,8 +466,8 @@ fn yugabyte_32875_an_empty_append_acknowledges_nothing_before_it_is_durable() {
     network.event(2, append(Position::default(), vec![entry.clone()]));
     network.event(2, append(entry.position(), Vec::new()));
     network.sync(2);
-    let answers = network.sent(2).into_iter().map(|message| message.body);
-    assert_eq!(answers.last(), Some(Body::AppendAccepted { matched: 1 }));
+    let last_answer = network.sent(2).pop().map(|message| message.body);
+    assert_eq!(last_answer, Some(Body::AppendAccepted { matched: 1 }));
 }
 
 /// In CockroachDB, after a failed sync, the node called sync again and trusted its success.

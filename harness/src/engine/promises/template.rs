@@ -5,7 +5,7 @@
 
 use super::execution::Program;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use records::ProgramRole;
 use runner::deployment::launcher::Location;
 use runner::systems::compose::TEMPLATES;

@@ -9,7 +9,7 @@
 use faults::{LoadChange, LoadMix};
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use runner::systems::ballast::BallastSupply;
 use runner::systems::spelling;
 use std::time::Duration;

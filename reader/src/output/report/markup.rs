@@ -6,7 +6,7 @@
 use super::page::Fact;
 use crate::output::drawing::Unit;
 use crate::verdicts::Verdict;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use records::values::text::printable;
 use serde_json::Value;
 
@@ -15,9 +15,10 @@ const SECURITY_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 /// Returns a document with the style sheet. The script finds `data` as JSON in the element with the id `data`.
-pub fn document(title: &str, body: Markup, data: Option<Value>, script: &str) -> String {
+pub fn document(title: &str, body: Html, data: Option<Value>, script: &str) -> String {
     // In a printed document, `##[` would start a workflow command of GitHub.
-    let inert = |markup: Markup| PreEscaped(markup.0.replace("##[", "##&#91;"));
+    let inert =
+        |markup: Html| Html::from_already_escaped(markup.into_string().replace("##[", "##&#91;"));
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -26,21 +27,21 @@ pub fn document(title: &str, body: Markup, data: Option<Value>, script: &str) ->
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content=(SECURITY_POLICY);
                 (inert(html! { title { (printable(title)) } }))
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 (inert(body))
                 @if let Some(data) = data {
                     // A script element does not decode entities. Without `<`, the JSON cannot close the element.
                     script type="application/json" id="data" {
-                        (PreEscaped(data.to_string().replace('<', "\\u003c")))
+                        (Html::from_already_escaped(data.to_string().replace('<', "\\u003c")))
                     }
                 }
-                script { (PreEscaped("\"use strict\";\n")) (PreEscaped(script)) }
+                script { (Html::from_already_escaped(format!("\"use strict\";\n{script}"))) }
             }
         }
     };
-    document.0 + "\n"
+    document.into_string() + "\n"
 }
 
 /// Returns whether a text is a page that [`document`] has made.
@@ -59,7 +60,7 @@ pub fn sign(verdict: Verdict) -> char {
     }
 }
 
-pub fn badge(verdict: Verdict) -> Markup {
+pub fn badge(verdict: Verdict) -> Html {
     let word = verdict.to_string();
     html! {
         b class={ "badge " (word) } {
@@ -69,19 +70,20 @@ pub fn badge(verdict: Verdict) -> Markup {
 }
 
 /// Returns a table, or nothing if there are no rows.
-pub fn table(heads: &[&str], rows: Markup) -> Markup {
+pub fn table(heads: &[&str], rows: Html) -> Html {
+    let rows = rows.into_string();
     html! {
-        @if !rows.0.is_empty() {
+        @if !rows.is_empty() {
             table {
                 thead { tr { @for head in heads { th scope="col" { (head) } } } }
-                (rows)
+                (Html::from_already_escaped(rows))
             }
         }
     }
 }
 
 /// Renders a sentence, with its spans in backticks as code. A sentence with an unpaired backtick stays as it is.
-pub(super) fn prose(text: &str) -> Markup {
+pub(super) fn prose(text: &str) -> Html {
     let text = printable(text);
     let is_paired = text.matches('`').count().is_multiple_of(2);
     html! {
@@ -92,11 +94,11 @@ pub(super) fn prose(text: &str) -> Markup {
 }
 
 /// Returns a paragraph for each text.
-pub fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> Markup {
+pub fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> Html {
     html! { @for text in texts { p class=(class) { (prose(text.as_ref())) } } }
 }
 
-pub(super) fn facts(facts: &[Fact]) -> Markup {
+pub(super) fn facts(facts: &[Fact]) -> Html {
     html! {
         dl class="facts" {
             @for fact in facts {

@@ -18,8 +18,9 @@ fn matches_snapshot(name: &str) {
     assert_eq!(drawn(name), drawn(name), "the same files give the same page");
     let page = super::page(&RunFolder::open(&testdata(name)).unwrap());
     // One block on each line keeps a diff readable.
-    let mut html =
-        super::html::body(&page, &Default::default(), &Default::default()).0.replace('\n', "");
+    let mut html = super::html::body(&page, &Default::default(), &Default::default())
+        .into_string()
+        .replace('\n', "");
     for tag in ["<section", "<h", "<p", "<tr", "<div", "<li", "<button", "<fig"] {
         html = html.replace(tag, &format!("\n{tag}"));
     }

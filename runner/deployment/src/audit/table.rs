@@ -67,8 +67,9 @@ fn address(text: &str) -> Option<SocketAddr> {
         8 => IpAddr::from(Ipv4Addr::from(word(0)?)),
         32 => {
             let mut octets = [0; 16];
-            for (at, place) in octets.chunks_exact_mut(4).enumerate() {
-                place.copy_from_slice(&word(at)?);
+            let (words, _) = octets.as_chunks_mut();
+            for (at, place) in words.iter_mut().enumerate() {
+                *place = word(at)?;
             }
             // An IPv4 address that is mapped into IPv6 must compare equal to the plain one.
             Ipv6Addr::from(octets).to_canonical()

@@ -420,7 +420,7 @@ fn health_check_quote(state: &ContainerState) -> String {
 fn head(log: &Path, bytes: u64) -> String {
     let mut head = Vec::new();
     let _ = File::open(log).and_then(|file| file.take(bytes).read_to_end(&mut head));
-    String::from_utf8_lossy(&head).into_owned()
+    String::from_utf8_lossy_owned(head)
 }
 
 /// Returns the first lines of a log, and those that best explain its end. A program that refuses its arguments often

@@ -80,7 +80,7 @@ impl HostClock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand_chacha::rand_core::RngCore;
+    use rand_chacha::rand_core::Rng;
     use records::values::seed::Seed;
 
     const SECOND: u64 = 1_000_000_000;

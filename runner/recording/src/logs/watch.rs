@@ -48,8 +48,8 @@ impl Inotify {
         let mut events = [0; 4096];
         let count = (&self.0).read(&mut events).unwrap_or(0);
         // The event of a write has no name, so the first other event begins at a multiple of this size.
-        let mut events = events[..count].chunks_exact(size_of::<libc::inotify_event>());
-        events.any(|event| event[MASK_FIELD] != IN_MODIFY.to_ne_bytes())
+        let (events, _) = events[..count].as_chunks::<{ size_of::<libc::inotify_event>() }>();
+        events.iter().any(|event| event[MASK_FIELD] != IN_MODIFY.to_ne_bytes())
     }
 
     /// Watches a file for changes, or a folder for new entries. A missing path is awaited in the folder above it.

@@ -11,13 +11,13 @@
 
 pub(crate) mod models;
 
+use crate::analysis::online::PrefixJudge;
 use crate::decode::register::RegisterDecoder;
 use crate::evidence::{CHANGE_READ, NeededAnswer};
 use crate::generator::keyed::{FunctionWeights, KeyedGenerator, Values};
 use crate::generator::opening::{self, Opening};
 use crate::promise::answer_and_end;
 use crate::properties::{DISTINCT_VALUES, Object, PlantedViolation, Properties};
-use crate::analysis::online::PrefixJudge;
 use crate::{
     DecodeError, Generator, Invocation, JudgeOptions, MISMATCH, OnlineJudge, Settings,
     TransactionVerdict, Workload, decode,

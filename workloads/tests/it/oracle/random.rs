@@ -1,7 +1,7 @@
 //! Seeded random numbers.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 pub(crate) struct Random(ChaCha8Rng);
 

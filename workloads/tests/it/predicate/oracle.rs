@@ -5,7 +5,7 @@
 
 use super::*;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 const ROWS: u64 = 4;
 

@@ -13,7 +13,7 @@ use crate::options;
 use checker::Verdict;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use workloads::{Caller, Completion, Invocation, MISMATCH, Settings, Workload};

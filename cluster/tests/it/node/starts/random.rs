@@ -26,7 +26,7 @@ use cluster::proto::response::Outcome;
 use cluster::proto::{AddLearner, Range};
 use cluster::raft::NodeId;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::time::sleep;
 
 use super::advice::{Flags, SHARDS, remove_first};

@@ -4,7 +4,7 @@ use crate::output::report::markup::table;
 use crate::verdicts::failures::without_details;
 use faults::Receipt;
 use history::Nanos;
-use maud::{Markup, html};
+use maud::{Html, html};
 use records::values::text::{printable, thousands};
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ struct Row<'a> {
 }
 
 /// Returns the table of the distinct errors, or nothing if no command has failed.
-pub(super) fn section(receipts: &[Receipt]) -> Markup {
+pub(super) fn section(receipts: &[Receipt]) -> Html {
     let rows = rows(receipts);
     let cells = html! {
         @for row in rows.iter().take(ROW_LIMIT) {

@@ -7,7 +7,7 @@ use crate::output::report::page::Page;
 use crate::output::terminal::status::thousands;
 use crate::verdicts::checks::coverage::classes::omitted_by_reason;
 use faults::{Receipt, Shard, ShardMap};
-use maud::{Markup, html};
+use maud::{Html, html};
 use records::RunFolder;
 use records::plan::PlanRecord;
 use records::shards::{self, GroupHistory, ShardEvent};
@@ -22,7 +22,7 @@ const GROWTH_ROWS_LIMIT: usize = 10;
 const ERROR_ROWS_LIMIT: usize = 30;
 
 /// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
-pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
+pub(super) fn shards(folder: Option<&RunFolder>) -> Html {
     let read = folder.and_then(|folder| shards::read(folder).present());
     let (records, damage) = read.unwrap_or_default();
     let groups = shards::groups(&records);
@@ -51,7 +51,7 @@ pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
 fn group_row(
     GroupHistory { shard, handover, leaders }: &GroupHistory,
     last: Option<&ShardMap>,
-) -> Markup {
+) -> Html {
     let at_end = last.and_then(|map| map.shards.iter().find(|other| other.group == shard.group));
     let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
     let handover = handover.map_or("founded".to_owned(), |handover| {
@@ -85,7 +85,7 @@ fn group_row(
 }
 
 /// Returns the table of the errors that the nodes logged and survived, or nothing if there are none.
-fn errors(inputs: &Inputs) -> Markup {
+fn errors(inputs: &Inputs) -> Html {
     let errors =
         inputs.folder.as_ref().map(|folder| logged_errors::read(folder, &inputs.observations));
     let errors = errors.unwrap_or_default();
@@ -108,7 +108,7 @@ fn errors(inputs: &Inputs) -> Markup {
     }
 }
 
-pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
+pub(super) fn sections(page: &Page, inputs: &Inputs) -> Html {
     html! {
         (errors(inputs))
         (super::command_errors::section(&inputs.receipts))
@@ -125,18 +125,18 @@ pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
     }
 }
 
-fn count_row(name: &str, counts: &[u64]) -> Markup {
+fn count_row(name: &str, counts: &[u64]) -> Html {
     html! { tr { td { (printable(name)) } @for count in counts { td { (thousands(*count)) } } } }
 }
 
-fn counts(page: &Page) -> Markup {
+fn counts(page: &Page) -> Html {
     let functions = html! {
         @for (f, count) in &page.counts { (count_row(f, &[count.ok, count.fail, count.info])) }
     };
     table(&["function", "ok", "failed", "unknown"], functions)
 }
 
-fn omitted(plan: &PlanRecord) -> Markup {
+fn omitted(plan: &PlanRecord) -> Html {
     let rows = html! {
         @for omitted in omitted_by_reason(plan) {
             tr { td { (printable(&omitted.fault)) } td { (prose(&omitted.reason)) } }
@@ -146,7 +146,7 @@ fn omitted(plan: &PlanRecord) -> Markup {
 }
 
 /// Renders how many moments the faults struck, and how that grew. `None` if the nodes reached no moment.
-fn moments(inputs: &Inputs) -> Option<Markup> {
+fn moments(inputs: &Inputs) -> Option<Html> {
     let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
     let never = moments.seen.saturating_sub(moments.struck);
     let named = moments.never_struck.len();
@@ -178,7 +178,7 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
 }
 
 /// Renders a collapsed table of all faults. The `receipts` add which moment a fault struck, if any.
-fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
+fn faults(page: &Page, receipts: &[Receipt]) -> Html {
     let strikes: BTreeMap<_, _> =
         receipts.iter().filter_map(|receipt| Some((receipt.id, receipt.strike()?))).collect();
     let rows = html! {
@@ -212,7 +212,7 @@ fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
     }
 }
 
-fn files(page: &Page) -> Markup {
+fn files(page: &Page) -> Html {
     let rows = html! {
         @for file in &page.files {
             @let path = printable(&file.path);

@@ -10,7 +10,7 @@ use crate::output::report::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::terminal::status::{count, thousands};
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
-use maud::{Markup, html};
+use maud::{Html, html};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 const UNDECIDED_LIMIT: usize = 20;
 
 /// Renders the headline with the first violation, or with the summary if there is none.
-pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
+pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Html {
     let commands = &inputs.commands();
     let (id, content) = match page.violations.first() {
         Some(violation) => ("violation", proof(0, violation, page.unit)),
@@ -46,12 +46,12 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Markup {
     }
 }
 
-fn labelled(lines: &[(&str, String)]) -> Markup {
+fn labelled(lines: &[(&str, String)]) -> Html {
     html! { @for (name, text) in lines { p class="origin" { b { (name) ":" } " " (prose(text)) } } }
 }
 
 /// Renders what the terminal shows only with `--verbose`. It is collapsed, because most of it repeats the drawing.
-fn details(page: &Page) -> Markup {
+fn details(page: &Page) -> Html {
     let promise = page.promise.iter().map(|promise| ("Broken promise", promise.clone()));
     let lines = Vec::from_iter(promise.chain(Origin::detail_lines(&page.checks)));
     html! {
@@ -70,7 +70,7 @@ fn run_line(page: &Page) -> String {
     line + &page.run
 }
 
-fn exhibit(exhibit: &Exhibit) -> Markup {
+fn exhibit(exhibit: &Exhibit) -> Html {
     html! {
         div {
             h2 { (printable(&exhibit.title)) }
@@ -84,7 +84,7 @@ fn exhibit(exhibit: &Exhibit) -> Markup {
     }
 }
 
-pub(super) fn exchange_table(page: &Page) -> Markup {
+pub(super) fn exchange_table(page: &Page) -> Html {
     let shown = exchanges::stored(&page.checks);
     let rows = html! {
         @for exchange in &shown {
@@ -101,7 +101,7 @@ pub(super) fn exchange_table(page: &Page) -> Markup {
     }
 }
 
-pub(super) fn checks(page: &Page) -> Markup {
+pub(super) fn checks(page: &Page) -> Html {
     let ShownChecks { rows, warnings, skipped } = ShownChecks::new(&page.checks);
     let rows = html! {
         @for check in &rows {
@@ -126,7 +126,7 @@ fn indexes(violation: &ViolationPanel) -> Vec<u64> {
     violation.operations.iter().map(|operation| operation.index).collect()
 }
 
-fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
+fn levels(LevelTable { title, rows, proof }: LevelTable) -> Html {
     let rows = html! {
         @for row in &rows {
             tr { td { (row.result()) } td { (printable(&row.text())) } }
@@ -136,7 +136,7 @@ fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
 }
 
 /// Renders a check's message with all its notes.
-fn finding(check: &Check) -> Markup {
+fn finding(check: &Check) -> Html {
     let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
     let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|unknown| {
         let key = unknown.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
@@ -158,7 +158,7 @@ fn finding(check: &Check) -> Markup {
 }
 
 /// Renders the remaining violations. They are collapsed, because they often have the same cause as the first.
-pub(super) fn others(page: &Page) -> Markup {
+pub(super) fn others(page: &Page) -> Html {
     // Several anomalies may come down to the same wrong answer, for the same reason.
     let mut seen_conflicts = BTreeSet::new();
     let mut others = Vec::new();
@@ -189,7 +189,7 @@ pub(super) fn others(page: &Page) -> Markup {
 }
 
 /// Renders a violation: a place for its drawing, the reasons, and its operations. `number` counts from 0.
-fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
+fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Html {
     let Explanation { reasons, circumstances, .. } = &violation.explanation;
     // The first sentences explain the edges of the cycle, and are numbered to match its arrows.
     let (arrows, rest) = reasons.split_at(violation.cycle.len().min(reasons.len()));
@@ -250,7 +250,7 @@ fn caption(violation: &ViolationPanel) -> String {
     parts.join(" ")
 }
 
-fn row(operation: &ProofOperation, bar: &Bar, explanation: &Explanation, unit: Unit) -> Markup {
+fn row(operation: &ProofOperation, bar: &Bar, explanation: &Explanation, unit: Unit) -> Html {
     let node = operation.node.map_or_else(String::new, |node| format!(" → {node}"));
     let state =
         if bar.is_marked { format!("✗ {}", explanation.objection) } else { bar.state.clone() };
@@ -265,7 +265,7 @@ fn row(operation: &ProofOperation, bar: &Bar, explanation: &Explanation, unit: U
     }
 }
 
-fn actions(page: &Page, has_drawing: bool) -> Markup {
+fn actions(page: &Page, has_drawing: bool) -> Html {
     let buttons = [
         (!page.violations.is_empty(), "in-run", "Show in the whole run"),
         (true, "copy-markdown", "Copy as Markdown"),

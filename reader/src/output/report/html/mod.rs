@@ -19,7 +19,7 @@ use super::markdown::markdown;
 use super::markup::{document, paragraphs};
 use super::messages;
 use super::page::Page;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use records::values::text::printable;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ pub(crate) fn html(inputs: &Inputs, page: &Page) -> String {
 }
 
 /// Renders everything that can be read without scripts.
-pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
+pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Html {
     let folder = inputs.folder.as_ref();
     html! {
         main {
@@ -60,14 +60,14 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
             (failure::checks(page))
             (failure::others(page))
             section id="timeline" tabindex="-1" {
-                (PreEscaped(include_str!("../assets/timeline.html")))
+                (Html::from_already_escaped_const(include_str!("../assets/timeline.html")))
                 (paragraphs("note", Some(&page.operations.sampled).filter(|note| !note.is_empty())))
                 (messages::links(folder))
                 (logs.panel())
             }
             (details::shards(folder))
             (details::sections(page, inputs))
-            (PreEscaped(include_str!("../assets/legend.html")))
+            (Html::from_already_escaped_const(include_str!("../assets/legend.html")))
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::output::report::markup::table;
 use crate::verdicts::checks::raft::RaftProof;
 use crate::verdicts::{Check, CheckName};
 use history::NodeId;
-use maud::{Markup, html};
+use maud::{Html, html};
 use records::values::text::{printable, thousands};
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ const LANE: usize = 56;
 /// The height of a row, in pixels.
 const ROW: usize = 32;
 
-pub(super) fn section(checks: &[Check]) -> Markup {
+pub(super) fn section(checks: &[Check]) -> Html {
     let Some(check) = checks.iter().find(|check| check.is(CheckName::Raft)) else {
         return html! {};
     };
@@ -49,7 +49,7 @@ pub(super) fn section(checks: &[Check]) -> Markup {
 }
 
 /// Draws one row for each step, with an arrow between the lanes of its nodes.
-fn drawing(proof: &RaftProof) -> Markup {
+fn drawing(proof: &RaftProof) -> Html {
     let ends = proof.steps.iter().flat_map(|step| [Some(step.from), step.to]).flatten();
     let nodes = Vec::from_iter(BTreeSet::from_iter(ends));
     // The middle of a node's lane.

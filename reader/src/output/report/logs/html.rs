@@ -6,7 +6,7 @@ use crate::output::log_text::seconds;
 use crate::output::report::markup::{paragraphs, prose};
 use crate::output::terminal::status::count;
 use crate::verdicts::explanation::Scene;
-use maud::{Markup, html};
+use maud::{Html, html};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use records::values::text::printable;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ const IN_LINK: &AsciiSet = &CONTROLS.add(b'#').add(b'?').add(b'%');
 
 impl Excerpt {
     /// Renders the lines around the failure, and those that have no time. Empty if there are neither.
-    pub(in crate::output::report) fn section(&self) -> Markup {
+    pub(in crate::output::report) fn section(&self) -> Html {
         let has_stamps = self.logs.iter().any(|log| log.stamped_lines > 0);
         let scene = if has_stamps { self.scene.as_ref() } else { None };
         let unstamped: Vec<_> = self.logs.iter().filter(|log| !log.unstamped.is_empty()).collect();
@@ -35,7 +35,7 @@ impl Excerpt {
     }
 
     /// Renders the lines and events around the failure, with the routine ones folded.
-    fn around(&self, scene: &Scene) -> Markup {
+    fn around(&self, scene: &Scene) -> Html {
         let window = super::window(scene);
         let logged: u64 = self.logs.iter().map(|log| log.window_lines).sum();
         // Rows with a kind are events of the harness, not lines of a log.
@@ -64,7 +64,7 @@ impl Excerpt {
     }
 
     /// Renders the rows of the window. Each run of folded rows shares a fold.
-    fn window_rows(&self) -> Markup {
+    fn window_rows(&self) -> Html {
         html! {
             div class="log" {
                 @for rows in self.window.chunk_by(|a, b| a.is_folded == b.is_folded) {
@@ -76,7 +76,7 @@ impl Excerpt {
         }
     }
 
-    fn fold(&self, rows: &[LogRow]) -> Markup {
+    fn fold(&self, rows: &[LogRow]) -> Html {
         let sources: BTreeSet<&str> = rows.iter().map(|row| row.source.as_str()).collect();
         let sources: Vec<&str> = sources.into_iter().filter(|name| !name.is_empty()).collect();
         html! {
@@ -91,7 +91,7 @@ impl Excerpt {
     }
 
     /// Renders the time, the source and the text of a row. The logs cycle through five colours, the classes `s0` to `s4`.
-    fn row(&self, row: &LogRow) -> Markup {
+    fn row(&self, row: &LogRow) -> Html {
         let class = match row.kind {
             Some(EventKind::Failure) => "failure",
             Some(EventKind::Proof) => "evidence",
@@ -115,7 +115,7 @@ impl Excerpt {
     }
 
     /// Renders a fold for each log's unstamped lines. The fold of the first node in the failure is open.
-    fn without_times(&self, logs: &[&LogSummary]) -> Markup {
+    fn without_times(&self, logs: &[&LogSummary]) -> Html {
         let first =
             self.scene.as_ref().and_then(|scene| scene.nodes.first()).map(ToString::to_string);
         html! {
@@ -132,7 +132,7 @@ impl Excerpt {
         }
     }
 
-    fn links(&self) -> Markup {
+    fn links(&self) -> Html {
         html! {
             p class="note whole-logs" {
                 "Whole logs: "
@@ -144,7 +144,7 @@ impl Excerpt {
     }
 
     /// Renders the panel of the whole run, which the script fills. Empty if no line has a time.
-    pub(in crate::output::report) fn panel(&self) -> Markup {
+    pub(in crate::output::report) fn panel(&self) -> Html {
         html! {
             @if !self.sample.is_empty() {
                 div id="log-panel" {

@@ -62,7 +62,7 @@ fn last_offset(text: &str, value: &str) -> Option<usize> {
 fn start_of_lead(text: &str, place: usize) -> usize {
     /// How many bytes before the value are kept at most, apart from a split character.
     const LEAD_BYTES: usize = 30;
-    let start = (0..=place - LEAD_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+    let start = text.floor_char_boundary(place - LEAD_BYTES);
     // Begin the second part at a space, if there is one before the value.
     text[start..place].find(' ').map_or(start, |space| start + space)
 }

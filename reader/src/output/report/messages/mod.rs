@@ -14,14 +14,14 @@ mod window;
 pub use window::{Focus, Recording, write_window};
 
 use super::markup::paragraphs;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use records::messages::{Message, Window};
 use records::{LineFile, Record, RunFolder, ValueReader};
 use serde_json::{Value, json};
 use std::fs;
 
 /// Renders the section of the messages, or nothing if the run has none.
-pub(super) fn section(folder: Option<&RunFolder>) -> Markup {
+pub(super) fn section(folder: Option<&RunFolder>) -> Html {
     let Some(folder) = folder else { return html! {} };
     let content = match LineFile::of_run(folder.messages(), "messages").open() {
         Record::Absent => return html! {},
@@ -34,7 +34,7 @@ pub(super) fn section(folder: Option<&RunFolder>) -> Markup {
 }
 
 /// Renders the whole lines of the file, and names the others.
-fn content(mut lines: ValueReader) -> Markup {
+fn content(mut lines: ValueReader) -> Html {
     let window = lines.header::<Window>();
     let messages = lines.values::<Message>();
     let problem = lines.damage().problem();
@@ -48,7 +48,7 @@ fn content(mut lines: ValueReader) -> Markup {
     }
 }
 
-fn diagram(window: &Window, messages: &[Message]) -> Markup {
+fn diagram(window: &Window, messages: &[Message]) -> Html {
     html! {
         @if !messages.is_empty() {
             div class="toolbar" {
@@ -70,7 +70,7 @@ fn diagram(window: &Window, messages: &[Message]) -> Markup {
 }
 
 /// Renders the panel of the links' traffic, or nothing if the run had no packet network.
-pub(super) fn links(folder: Option<&RunFolder>) -> Markup {
+pub(super) fn links(folder: Option<&RunFolder>) -> Html {
     let text = folder.and_then(|folder| fs::read(folder.network_json()).ok());
     let network: Value =
         text.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
@@ -91,7 +91,7 @@ pub(super) fn links(folder: Option<&RunFolder>) -> Markup {
 }
 
 /// Embeds data for a script. It has neither `<`, which could close the element, nor `#`, which the document escapes.
-fn data(id: &str, value: &Value) -> Markup {
+fn data(id: &str, value: &Value) -> Html {
     let text = value.to_string().replace('<', "\\u003c").replace('#', "\\u0023");
-    html! { script type="application/json" id=(id) { (PreEscaped(text)) } }
+    html! { script type="application/json" id=(id) { (Html::from_already_escaped(text)) } }
 }

@@ -110,7 +110,7 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
 #[test]
 fn messages_cannot_close_the_element_of_their_data() {
     let (window, messages) = window(&[(1, Step::Sent, 2, "</script>##[x]")], &[]);
-    let page = super::diagram(&window, &messages).0;
+    let page = super::diagram(&window, &messages).into_string();
     assert!(page.contains(r"\u003c/script>\u0023\u0023[x]"), "{page}");
 }
 

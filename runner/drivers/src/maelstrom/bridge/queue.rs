@@ -146,7 +146,7 @@ mod tests {
     fn a_few_large_lines_are_too_much_too_and_the_newest_always_stays() {
         let queue = Queue::new("n2".to_owned(), Log::kept().0);
         let half = MAX_BYTES / 2;
-        for letter in [b'a', b'b', b'c'] {
+        for letter in *b"abc" {
             queue.push(vec![letter; half]);
         }
         assert_eq!(queue.try_take().map(|line| line[0]), Some(b'b'), "only two halves fit");

@@ -29,7 +29,7 @@ mod sequential;
 use eventual::Eventual;
 use linear::Linear;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use request::{Request, Store, StoreSize};
 use sequential::Sequential;
 use serde_json::{Value, json};

@@ -67,8 +67,9 @@ impl RoleQuery {
                 (field("role:")?, field("master_host:"))
             }
             (Self::Hello, Frame::Array(fields)) => {
-                let pair = fields.chunks_exact(2).find(|pair| pair[0].as_str() == Some("role"))?;
-                (pair[1].as_str()?, None)
+                let (pairs, _) = fields.as_chunks();
+                let [_, role] = pairs.iter().find(|[name, _]| name.as_str() == Some("role"))?;
+                (role.as_str()?, None)
             }
             _ => return None,
         };

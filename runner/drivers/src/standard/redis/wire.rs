@@ -152,7 +152,8 @@ pub(super) fn items(list: &Value) -> &[Value] {
 
 /// Reads a list in which names and values alternate.
 pub(super) fn fields(list: &Value) -> Map<String, Value> {
-    items(list).chunks_exact(2).map(|pair| (text_of(&pair[0]), pair[1].clone())).collect()
+    let (pairs, _) = items(list).as_chunks();
+    pairs.iter().map(|[name, value]| (text_of(name), value.clone())).collect()
 }
 
 pub(super) fn text_of(value: &Value) -> String {

@@ -150,7 +150,7 @@ async fn line(stream: &mut Stream) -> io::Result<String> {
 async fn text(stream: &mut Stream, length: usize) -> io::Result<String> {
     let mut bytes = vec![0; length];
     stream.read_exact(&mut bytes).await?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 fn take_answer(rows: &mut Vec<Row>, command: &str) -> &'static str {
