@@ -4,7 +4,7 @@
 #![allow(missing_docs, reason = "docs/reference/faults.md describes each class")]
 
 pub(crate) const BIT_FLIP: &str = "bit-flip";
-pub(crate) const CLIENT_CUT: &str = "client-cut";
+pub const CLIENT_CUT: &str = "client-cut";
 pub const CLOCK: &str = "clock";
 pub const CRASH: &str = "crash";
 pub const DISK_ERROR: &str = "disk-error";
@@ -28,7 +28,7 @@ pub const SNAPSHOT: &str = "snapshot";
 pub const SPLIT: &str = "split";
 pub const STARVE: &str = "starve";
 pub const TRANSFER: &str = "transfer";
-pub(crate) const TRUNCATE: &str = "truncate";
+pub const TRUNCATE: &str = "truncate";
 pub(crate) const UNREACHABLE: &str = "unreachable";
 pub const UPGRADE: &str = "upgrade";
 pub const WIPE: &str = "wipe";

@@ -1,7 +1,7 @@
 //! Fault injection: schedules of faults, and the nemesis that plays them.
 //!
-//! A [`Schedule`] says what goes wrong and when. It is a plain value, written by hand or drawn from a seed as
-//! [`Round`]s by [`Round::draw`]. The [`Nemesis`] plays a schedule against an [`Environment`],
+//! A [`Schedule`] says what goes wrong and when. It is a plain value, written by hand or drawn during the run as
+//! [`Round`]s. The [`Nemesis`] plays a schedule against an [`Environment`],
 //! which is everything that a [`Fault`] can access. It writes a [`Receipt`] for each fault: what was
 //! requested, what took effect, how that is known, and when it was healed. Network faults act on
 //! the [`packets::PacketNetwork`] or the [`Proxies`], one of which carries all traffic of a run.
@@ -17,9 +17,9 @@
 //! |---|---|
 //! | `fault` | the trait [`Fault`], and what a system allows and survives |
 //! | `classes` | the fault classes, and their list |
-//! | `schedule`, `entry`, `target` | what goes wrong and when, and how that is drawn from a seed |
+//! | `schedule`, `entry`, `target` | what goes wrong and when |
 //! | `moments` | disk operations, log lines and connections at which a fault can strike |
-//! | `nemesis` | the player of schedules and rounds |
+//! | `nemesis` | the player of schedules and rounds, and the generator of rounds |
 //! | `environment` | the interface to the system under test |
 //! | [`migrate`] | the conversion of data that earlier releases stored |
 //! | `network`, [`packets`], [`proxy`], [`netns`], [`message`], [`disk`], [`clock`] | the mechanisms from which an environment is built |
@@ -28,23 +28,12 @@
 //! schedules and receipts of a run.
 //!
 //! Invariants, each covered by a test:
-//! - a seed always gives the same rounds, and every class has a round among them;
+//! - a run tests every class that it has time for, and records its rounds;
 //! - a drawn schedule never asks for more than the system claims to survive;
 //! - a network plan takes effect on all links at once, and nothing crosses a held link afterwards;
 //! - held bytes are delivered exactly once and in order, or their connection is reset;
 //! - every injected fault is healed, even if the nemesis is stopped, fails or is dropped;
 //! - a fault counts only if its receipt shows that it had an effect.
-//!
-//! ```
-//! use faults::{Round, RoundOptions, Settings};
-//! use std::time::Duration;
-//!
-//! let settings = Settings::new(&["partition", "kill"], 5, Duration::from_secs(30), 7);
-//! let options = RoundOptions::default();
-//! let rounds = Round::draw(&settings, &options)?;
-//! assert_eq!(rounds, Round::draw(&settings, &options)?, "a seed always gives the same rounds");
-//! # Ok::<(), faults::ScheduleError>(())
-//! ```
 
 #![cfg_attr(
     not(feature = "mechanisms"),
@@ -84,7 +73,7 @@ mod target;
 
 pub use classes::*;
 pub use clock::Clocks;
-pub use entry::{Entry, LoadChange, LoadMix, LoadWeights, Trigger};
+pub use entry::{Entry, LoadChange, LoadLimits, LoadMix, LoadWeights, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
     Members, Network, ObservedProcess, PowerEffect, PowerStep, ProcessState, ProcessUsage,
@@ -95,7 +84,6 @@ pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{Budget, Capability, Claim, Class, Context, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
-pub use moments::PlayMemory;
 pub use moments::{Aim, Catalog, Growth, Moment, MomentLog};
 #[cfg(feature = "mechanisms")]
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
@@ -107,10 +95,8 @@ pub use network::shape::PartitionShape;
 #[cfg(feature = "mechanisms")]
 pub use proxy::Proxies;
 pub use random::Random;
-pub use schedule::Schedule;
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;
-pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
-pub use schedule::rounds::{Round, RoundOptions};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};
+pub use schedule::{Round, Schedule};
 pub use target::{Target, minority, resolve};

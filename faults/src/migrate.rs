@@ -1,7 +1,11 @@
 //! Converts the data that earlier releases stored. Only loaders call this module, and no other module knows those forms.
 
+use crate::entry::Entry;
 use crate::environment::{Cause, Receipt};
-use crate::moments::{Moment, MomentLog};
+use crate::moments::{Catalog, Growth, Moment, MomentLog};
+use crate::schedule::{Round, Schedule};
+use serde::Deserialize;
+use serde_json::Value;
 
 /// The phrases by which a receipt without a [`Cause`] tells it.
 const CAUSES: [(&str, Cause); 4] = [
@@ -21,28 +25,52 @@ pub(crate) fn receipt(receipt: &mut Receipt) {
     }
 }
 
-/// Converts the `moments.json` of a run.
-///
+/// Converts the option `load` of an entry. Up to 0.9.0, it could ask clients for other requests with the same meaning.
+pub(crate) fn load(stored: &Value) -> Value {
+    let mut load = stored.clone();
+    if let Some(fields) = load.as_object_mut() {
+        fields.remove("varies_spelling");
+    }
+    load
+}
+
+/// The `moments.json` of a run in version 1.
+#[derive(Deserialize)]
+pub struct FirstMomentLog {
+    catalog: Catalog,
+    growth: Vec<Growth>,
+    /// All rounds, or only the strikes if the plan lists the others. An empty one was a stretch without faults.
+    strikes: Vec<Schedule>,
+    #[serde(default)]
+    sources: Vec<String>,
+}
+
+impl From<FirstMomentLog> for MomentLog {
+    fn from(FirstMomentLog { catalog, growth, mut strikes, sources }: FirstMomentLog) -> Self {
+        if sources.is_empty() {
+            strikes.iter_mut().flat_map(|round| &mut round.entries).for_each(loosen_lines);
+        }
+        Self { catalog, growth, rounds: rounds(strikes), ..Self::default() }
+    }
+}
+
+/// Converts the strikes of a log of moments or of a plan.
+#[must_use]
+pub fn rounds(strikes: Vec<Schedule>) -> Vec<Round> {
+    let played = strikes.into_iter().filter(|schedule| !schedule.entries.is_empty());
+    played.map(|schedule| Round { name: "strike".to_owned(), schedule }).collect()
+}
+
 /// Up to 0.5.0, the strikes had no sources, and named a log line by its first words, including folders and ids. Such a
 /// name is neither a part of the line nor its [kind](Moment::of_line), so it becomes a pattern of these words.
-#[must_use]
-pub fn moment_log(mut log: MomentLog) -> MomentLog {
-    if !log.sources.is_empty() {
-        return log;
-    }
-    log.sources = vec![String::new(); log.strikes.len()];
-
-    let entries = log.strikes.iter_mut().flat_map(|round| &mut round.entries);
-    for entry in entries {
-        let Some(mut aim) = entry.aim() else { continue };
-        for moment in &mut aim.any_of {
-            if let Moment::Log(words) = moment {
-                *words = words.replace(' ', "*");
-            }
+fn loosen_lines(entry: &mut Entry) {
+    let Some(mut aim) = entry.aim() else { return };
+    for moment in &mut aim.any_of {
+        if let Moment::Log(words) = moment {
+            *words = words.replace(' ', "*");
         }
-        entry.set_aim(Some(&aim));
     }
-    log
+    entry.set_aim(Some(&aim));
 }
 
 #[cfg(test)]
@@ -59,9 +87,8 @@ mod tests {
                 "target": "one", "how": {"moment": aim}, "seed": 1});
             let file = json!({"catalog": {}, "growth": [], "strikes": [{"entries": [kill]}], "sources": sources});
 
-            let log = moment_log(serde_json::from_value(file).unwrap());
-            assert_eq!(log.sources.len(), log.strikes.len());
-            match &log.strikes[0].entries[0].aim().unwrap().any_of[..] {
+            let log = MomentLog::from(serde_json::from_value::<FirstMomentLog>(file).unwrap());
+            match &log.rounds[0].schedule.entries[0].aim().unwrap().any_of[..] {
                 [Moment::Log(text)] => text.clone(),
                 other => panic!("{other:?}"),
             }

@@ -2,6 +2,7 @@
 
 use crate::plan::{Omission, OmissionCause};
 use crate::{Observation, Observed, RecordedStatus, Role};
+use faults::Round;
 use nix::sys::signal::Signal;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -85,6 +86,46 @@ pub fn plan(plan: &mut Value) {
     if let Some(fields) = plan.as_object_mut() {
         fields.remove("repeat_ineffective");
     }
+    if plan["plan"].as_u64().is_some_and(|version| version < 4) {
+        convert_rounds(plan);
+    }
+}
+
+/// Up to version 3, a plan listed the rounds that its seed had drawn, and said which generators added others.
+fn convert_rounds(plan: &mut Value) {
+    let take = |object: &mut Value, name: &str| object.as_object_mut()?.remove(name);
+    let mut pacing = take(plan, "pacing").unwrap_or_else(|| json!({}));
+    let Some(switches) = pacing.as_object_mut() else { return };
+
+    // Only the fast rounds of `--faults all` were not fitted to their classes.
+    let is_drawn = plan["rounds"]
+        .as_array()
+        .is_some_and(|rounds| rounds.iter().any(|round| round["name"] != Round::WRITTEN));
+    if switches.remove("fits_classes").is_none()
+        && !switches.contains_key("scales_rounds")
+        && is_drawn
+    {
+        switches.insert("may_omit".to_owned(), true.into());
+    }
+    if switches.remove("explores").is_none() {
+        switches.insert("keeps_rate".to_owned(), true.into());
+    }
+    switches.remove("strikes_moments");
+    switches.remove("keeps_spelling");
+
+    for name in ["keeps_rate", "keeps_keys", "watches_rate", "has_lower_rate"] {
+        plan["load"][name] = switches.remove(name).unwrap_or(false.into());
+    }
+    for name in ["tests_first_start", "has_slower_timers"] {
+        plan[name] = switches.remove(name).unwrap_or(false.into());
+    }
+    if let Some(Ok(strikes)) = take(plan, "strikes").map(serde_json::from_value) {
+        plan["replayed"] = json!(faults::migrate::rounds(strikes));
+    }
+    take(plan, "strike_sources");
+    take(plan, "shares");
+    plan["pacing"] = pacing;
+    plan["plan"] = 4.into();
 }
 
 /// Returns whether a schedule is a `shrunk.toml` of an early release, which said only in a comment that it has no faults.

@@ -14,7 +14,7 @@ pub fn all() -> &'static [&'static dyn Fault] {
 pub fn in_scope() -> Vec<&'static dyn Fault> {
     let mut classes = ALL.to_vec();
     for own in OwnClasses::in_scope() {
-        match classes.iter_mut().find(|class| class.name() == own.name()) {
+        match classes.iter_mut().find(|class| class.name() == own.class().name) {
             Some(class) => *class = own,
             None => classes.push(own),
         }

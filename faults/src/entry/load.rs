@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// The most cold keys that are drawn. Maintenance that visits them all must stay brief.
 const MOST_COLD_KEYS: u16 = 30_000;
+/// The factor for the rate under heavy load. Few systems keep up with it, so their clients never pause.
+const FULL_SPEED: NonZeroU8 = NonZeroU8::new(10).expect("it is not zero");
 
 /// Which operations the clients prefer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,9 +67,6 @@ pub struct LoadChange {
     /// Writes also add keys that are never used again, if their client can, until the run has added this many.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cold_keys: Option<u16>,
-    /// Whether clients send other requests with the same meaning, if they know any.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub varies_spelling: bool,
 }
 
 impl Default for LoadChange {
@@ -79,28 +78,52 @@ impl Default for LoadChange {
             rest_ms: None,
             value_bytes: None,
             cold_keys: None,
-            varies_spelling: false,
         }
     }
 }
 
 /// What a drawn load must leave as it is.
-#[derive(Clone, Copy)]
-pub(crate) struct LoadLimits {
-    pub(crate) keeps_rate: bool,
-    pub(crate) keeps_keys: bool,
-    pub(crate) needs_writes: bool,
-    pub(crate) longest_rest: Duration,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoadLimits {
+    /// Whether it must keep the rate of operations.
+    pub keeps_rate: bool,
+    /// Whether it must keep the number of keys in use.
+    pub keeps_keys: bool,
 }
 
 impl LoadChange {
-    /// Draws the optional parts. Each is mostly absent, because one extreme hides what another would show.
-    pub(crate) fn widened(mut self, random: &mut Random, limits: LoadLimits) -> Self {
+    /// Returns how the clients work hard with this mix.
+    #[must_use]
+    pub fn heavy(mix: LoadMix, limits: LoadLimits) -> Self {
+        let has_fewer_keys = matches!(mix, LoadMix::Contention | LoadMix::OneKey);
+        let mix = if limits.keeps_keys && has_fewer_keys { LoadMix::Usual } else { mix };
+        // If all clients overlap on one key all the time, its history may be too hard to check.
+        let keeps_rate = limits.keeps_rate || mix == LoadMix::OneKey;
+        let speedup = if keeps_rate { NonZeroU8::MIN } else { FULL_SPEED };
+        Self { speedup, mix, ..Self::default() }
+    }
+
+    /// Draws a load. Each optional part is mostly absent, because one extreme hides what another would show.
+    pub(crate) fn draw(
+        random: &mut Random,
+        limits: LoadLimits,
+        needs_writes: bool,
+        longest_rest: Duration,
+    ) -> Self {
+        let mix = random.weighted(&[
+            (2, LoadMix::Usual),
+            (3, LoadMix::Contention),
+            (3, LoadMix::Growth),
+            (3, LoadMix::Drain),
+            (1, LoadMix::OneKey),
+        ]);
+        let mut load = Self::heavy(mix.unwrap_or_default(), limits);
+
         if random.chance(50) {
-            let least_write_weight = limits.needs_writes.into();
+            let least_write_weight = needs_writes.into();
             // Each kind of operation gets the weight 0, 1 or 8.
             let mut draw_weight = || random.weighted(&[(1, 0), (2, 1), (1, 8)]).unwrap_or(1);
-            self.weights = Some(LoadWeights {
+            load.weights = Some(LoadWeights {
                 read: draw_weight(),
                 write: draw_weight().max(least_write_weight),
                 cas: draw_weight(),
@@ -108,21 +131,20 @@ impl LoadChange {
             });
         }
 
-        if !limits.keeps_rate && !limits.needs_writes && random.chance(30) {
-            let rest = random.between(limits.longest_rest / 10, limits.longest_rest);
-            self.rest_ms = Some(u16::try_from(rest.as_millis()).unwrap_or(u16::MAX));
+        if !limits.keeps_rate && !needs_writes && random.chance(30) {
+            let rest = random.between(longest_rest / 10, longest_rest);
+            load.rest_ms = Some(u16::try_from(rest.as_millis()).unwrap_or(u16::MAX));
         }
 
         if random.chance(30) {
-            self.value_bytes = u16::try_from(random.extreme(u16::MAX.into())).ok();
+            load.value_bytes = u16::try_from(random.extreme(u16::MAX.into())).ok();
         }
 
         if !limits.keeps_keys && random.chance(20) {
-            self.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
+            load.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
         }
 
-        self.varies_spelling = random.chance(60);
-        self
+        load
     }
 }
 
@@ -131,14 +153,11 @@ mod tests {
     use super::*;
 
     fn drawn(keeps_settings: bool, needs_writes: bool) -> Vec<LoadChange> {
-        let limits = LoadLimits {
-            keeps_rate: keeps_settings,
-            keeps_keys: keeps_settings,
-            needs_writes,
-            longest_rest: Duration::from_secs(1),
-        };
+        let limits = LoadLimits { keeps_rate: keeps_settings, keeps_keys: keeps_settings };
         let mut random = Random::new(1, 1);
-        (0..200).map(|_| LoadChange::default().widened(&mut random, limits)).collect()
+        (0..200)
+            .map(|_| LoadChange::draw(&mut random, limits, needs_writes, Duration::from_secs(1)))
+            .collect()
     }
 
     #[test]

@@ -3,8 +3,7 @@
 mod load;
 pub(crate) mod milliseconds;
 
-pub(crate) use load::LoadLimits;
-pub use load::{LoadChange, LoadMix, LoadWeights};
+pub use load::{LoadChange, LoadLimits, LoadMix, LoadWeights};
 
 use crate::moments::Aim;
 use crate::network::link::Heal;
@@ -132,7 +131,7 @@ impl Entry {
     /// Returns how the clients work from shortly before the entry is due until it has ended, if not as usual.
     #[must_use]
     pub fn load_change(&self) -> Option<LoadChange> {
-        LoadChange::deserialize(self.how.get(LOAD)?).ok()
+        LoadChange::deserialize(crate::migrate::load(self.how.get(LOAD)?)).ok()
     }
 
     /// Returns the [kind of node](crate::NodeKind) that the entry names.
@@ -159,13 +158,6 @@ impl Entry {
     pub fn set_kind(&mut self, name: &str) {
         if self.kind() != Some(name) {
             self.set_common_option(KIND, json!(name));
-        }
-    }
-
-    /// Names the same kind of node as `other`, if `other` names one.
-    pub(crate) fn copy_kind(&mut self, other: &Self) {
-        if let Some(name) = other.kind() {
-            self.set_kind(name);
         }
     }
 
@@ -281,7 +273,7 @@ mod tests {
         );
 
         let mut rebuilt = entry(&stored.class_options());
-        rebuilt.copy_kind(&stored);
+        rebuilt.set_kind("db");
         rebuilt.set_aim(stored.aim().as_ref());
         rebuilt.set_load_change(stored.load_change());
         assert_eq!(rebuilt, stored);

@@ -33,7 +33,7 @@ pub use upgrades::{ObservedVersion, Upgrades};
 
 use crate::clock::Clocks;
 use crate::disk::Disks;
-use crate::entry::{Entry, LoadChange};
+use crate::entry::LoadChange;
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
 use crate::fault::{Budget, NodeKind};
 use crate::message::Messages;
@@ -190,23 +190,12 @@ pub trait Environment: Send + Sync {
         None
     }
 
-    /// Returns the faults that are played once each between the rounds, such as the steps of an upgrade. They are
-    /// sorted, and their times count from the start of the work phase.
-    fn timed_faults(&self) -> &[Entry] {
-        &[]
-    }
-
-    /// Returns the share of the time that the plan gives a source of rounds, or `None` for its usual share.
-    fn share(&self, _source: &str) -> Option<u32> {
-        None
-    }
-
     /// Returns the disks under the nodes, or `None` if the harness does not control them.
     fn disks(&self) -> Option<&dyn Disks> {
         None
     }
 
-    /// Returns where the moments of the run are recorded, or `None` if they are not watched.
+    /// Returns where the moments and the rounds of the run are recorded, or `None` if they are not watched.
     fn moments(&self) -> Option<&std::sync::Mutex<MomentLog>> {
         None
     }

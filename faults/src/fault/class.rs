@@ -1,7 +1,6 @@
 //! What is constant about a class of faults.
 
-use super::{Budget, Capability, Draft};
-use crate::target::Target;
+use super::{Budget, Capability};
 use std::time::Duration;
 
 /// The constants of a class of faults. A class names those in which it differs from [`Class::new`].
@@ -34,12 +33,9 @@ pub struct Class {
     /// Whether the fault acts on single packets, which proxies do not carry.
     pub needs_packets: bool,
     /// Whether this is a core class: one that finds the most bugs or takes hardly any time. `--faults all`
-    /// always includes the core classes, even in a run that is too short for all classes. Core classes also come
-    /// before the others.
+    /// always includes the core classes, even in a run that is too short for all classes. Core classes are also drawn
+    /// more often.
     pub is_core: bool,
-    /// Whether the fault only examines the system while other faults act on it. In a run of few classes, such a
-    /// fault accompanies every round.
-    pub is_examination: bool,
     /// Whether an entry may choose how the network is partitioned.
     pub has_shapes: bool,
     /// Whether an entry may choose what happens to connections when the network heals.
@@ -47,9 +43,6 @@ pub struct Class {
     /// Whether two faults of the class may be in effect at once. If so, randomly drawn schedules let some
     /// faults of the class overlap. Two faults that take nodes down never choose the same node.
     pub several_at_once: bool,
-    /// Whether the fault is most effective on an isolated node. If so, random schedules pair it with a fault
-    /// that isolates the same node.
-    pub pairs_with_isolation: bool,
     /// Whether the affected nodes stop responding, so that no other fault should choose them.
     pub takes_down: bool,
     /// Whether the fault tests that nodes survive being killed. The verdict then names the nodes that no such
@@ -57,9 +50,6 @@ pub struct Class {
     pub tests_crashes: bool,
     /// Whether the fault damages the files of its nodes, so that they count towards [`Budget::damaged`].
     pub damages_files: bool,
-    /// Whether an affected node often repairs its log or installs a snapshot after the heal. Some rounds then
-    /// restart that node, so that it reads the repaired files.
-    pub causes_recovery: bool,
     /// Whether the fault stops processes instead of killing them, so that they continue
     /// when it is healed.
     pub only_stops: bool,
@@ -69,8 +59,6 @@ pub struct Class {
     /// Whether the fault may target a node that another fault has taken down, or is about to take down. Such a
     /// node is chosen only by `same_as`, by the target `all`, by its name, or if no other node is left.
     pub can_target_down_node: bool,
-    /// Whether the fault makes another node the leader, whatever its target is.
-    pub moves_leadership: bool,
     /// The fewest nodes on which the fault can have an effect, and why fewer are too few.
     pub fewest_nodes: (usize, &'static str),
     /// What a system must claim to survive, or else every fault of the class exceeds its budget.
@@ -108,19 +96,15 @@ impl Class {
             is_own: false,
             needs_packets: false,
             is_core: false,
-            is_examination: false,
             has_shapes: false,
             has_heals: false,
             several_at_once: false,
-            pairs_with_isolation: false,
             takes_down: false,
             tests_crashes: false,
             damages_files: false,
-            causes_recovery: false,
             only_stops: false,
             reaches_stopped: false,
             can_target_down_node: false,
-            moves_leadership: false,
             fewest_nodes: (1, "there is no node"),
             claim: None,
             scaled_options: None,
@@ -154,11 +138,5 @@ impl Class {
             Some(names) => names.contains(&name),
             None => name == "ms" || name.ends_with("_ms"),
         }
-    }
-
-    /// Returns whether the drafted fault makes the cluster elect another leader. Classes that
-    /// [pair with isolation](Self::pairs_with_isolation) then join this fault.
-    pub(crate) fn replaces_leader(&self, draft: &Draft) -> bool {
-        self.moves_leadership || (draft.target == Target::Leader && draft.load.nodes() > 0)
     }
 }

@@ -90,18 +90,8 @@ pub trait Fault: Send + Sync {
     /// Returns the constants of the class.
     fn class(&self) -> &Class;
 
-    /// Returns [`Class::name`].
-    fn name(&self) -> &'static str {
-        self.class().name
-    }
-
     /// Draws a random fault for a system of `nodes` nodes that stays within `budget`.
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft;
-
-    /// Like [`draw`](Self::draw), for a fault in a [round](crate::Round).
-    fn draw_for_round(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        self.draw(random, nodes, budget)
-    }
 
     /// Returns how much of a system of `nodes` nodes the entry disables while it lasts.
     fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {
@@ -123,14 +113,15 @@ pub trait Fault: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the links that the fault holds, given the affected nodes in `chosen`.
-    fn cut(&self, _entry: &Entry, _nodes: &[NodeId], _chosen: &[NodeId]) -> Vec<Link> {
+    /// Returns the links among `nodes` that the fault holds, given the affected nodes in `chosen`.
+    fn cut(
+        &self,
+        _environment: &dyn Environment,
+        _entry: &Entry,
+        _nodes: &[NodeId],
+        _chosen: &[NodeId],
+    ) -> Vec<Link> {
         Vec::new()
-    }
-
-    /// Like [`cut`](Self::cut), for a fault whose links also depend on the state of the system.
-    fn cut_in(&self, environment: &dyn Environment, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
-        self.cut(entry, &environment.nodes(), chosen)
     }
 
     /// Injects the fault. Returns the observations that [`Fault::heal`] needs.
@@ -153,6 +144,14 @@ pub trait Fault: Send + Sync {
     /// Returns what the injection alone proves, for the receipt of a fault that could not be healed.
     fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
         None
+    }
+}
+
+impl dyn Fault + '_ {
+    /// Returns [`Class::name`].
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        self.class().name
     }
 }
 

@@ -59,7 +59,6 @@ use history::NodeId;
 #[cfg(feature = "mechanisms")]
 pub use relays::Relays;
 #[cfg(feature = "mechanisms")]
-pub(crate) use rule::MAX_DELAY_MS;
 pub use rule::{MessageCounts, MessageRule};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// The highest allowed loss probability. For more loss, cut the link instead.
 const MAX_LOSS: f64 = 0.5;
 /// The longest allowed delay, in milliseconds.
-pub(crate) const MAX_DELAY_MS: u64 = 2000;
+const MAX_DELAY_MS: u64 = 2000;
 /// Probabilities are rounded to millionths before they are compared with a random number.
 const MILLION: u64 = 1_000_000;
 /// A bit that is set in the numbers of replies, to distinguish them from requests.

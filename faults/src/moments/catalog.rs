@@ -126,10 +126,6 @@ impl Catalog {
         self.update(moment, |record| record.states += 1);
     }
 
-    pub(crate) fn contains(&self, moment: &Moment) -> bool {
-        self.0.contains_key(moment)
-    }
-
     /// Returns moments for a class to strike: the least struck first, and among those the rarest.
     ///
     /// The moments of one [step](Moment::step) take turns in one place of the list. Otherwise the chance meetings of two

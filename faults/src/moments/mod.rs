@@ -4,21 +4,18 @@
 //! such a window by a disk operation, a log line, a new connection or a message of Raft. An entry with an [`Aim`] waits for it.
 //!
 //! Read `moment` first, then `names`, which makes kinds of files and lines. `catalog` counts what was seen and struck,
-//! `played` remembers themes, and `log` adds the rounds of a run. These are plain values. `disk/mount/watch.rs` sees and
+//! and `log` adds the rounds of a run. These are plain values. `disk/mount/watch.rs` sees and
 //! holds disk operations, `message/calls/stops.rs` does so for messages,
-//! `nemesis/aim.rs` waits for a moment, and `nemesis/rounds/sources/strikes.rs` chooses the moments
+//! `nemesis/aim.rs` waits for a moment, and `nemesis/generator/strikes.rs` chooses the moments
 //! of a run.
 
 mod catalog;
 mod log;
 mod moment;
 pub(crate) mod names;
-mod played;
 
 pub(crate) use catalog::MomentRecord;
 pub(crate) use catalog::WantedMoment;
 pub use catalog::{Catalog, Growth};
-pub(crate) use log::Exploration;
 pub use log::MomentLog;
 pub use moment::{Aim, Moment};
-pub use played::PlayMemory;

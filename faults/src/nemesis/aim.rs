@@ -284,9 +284,9 @@ impl Player<'_> {
         log.note_growth(in_effect);
 
         // The recorded round gets the exact entry, too.
-        if let Some(round) = log.strikes.last_mut()
+        if let Some(round) = log.rounds.last_mut()
             && let Some(recorded) =
-                round.entries.iter_mut().find(|candidate| candidate.seed == entry.seed)
+                round.schedule.entries.iter_mut().find(|candidate| candidate.seed == entry.seed)
         {
             recorded.how = exact.how;
             recorded.trigger = exact.trigger;

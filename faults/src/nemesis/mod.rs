@@ -12,17 +12,20 @@
 //! time span between the two events therefore always covers the fault.
 //!
 //! The nemesis does not check that a schedule stays within the fault budget. That is the job of
-//! [`crate::Round::draw`]. It checks the budget only while nodes are down that the schedule expects to run
+//! the `generator`. It checks the budget only while nodes are down that the schedule expects to run
 //! (`admission`).
 
 mod admission;
 mod aim;
+mod failover;
+mod generator;
 mod healing;
 mod load;
 mod quiet;
 mod rounds;
 mod scope;
 mod sightings;
+mod vigil;
 
 pub use rounds::Playback;
 
@@ -36,7 +39,7 @@ use crate::join::run_all;
 use crate::network::link::NetworkPlan;
 use crate::random::Random;
 use crate::schedule::Schedule;
-use crate::schedule::rounds::restarts_nodes;
+use crate::schedule::budget::restarts_nodes;
 use crate::target::{Target, resolve, resolve_again};
 use admission::{Cluster, counts_as_lost, spared_from_damage};
 use healing::heal;

@@ -47,11 +47,10 @@ impl<'a> Scope<'a> {
     /// Returns the links that a fault holds. A node that is isolated loses the nodes of all kinds. The other shapes
     /// divide only the kind, because they would otherwise divide the other kinds beyond their budgets.
     pub(super) fn cut(&self, fault: &dyn Fault, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
-        match (self.kind, entry.shape) {
-            (None, _) | (_, None | Some(Isolate | OneWayIn | OneWayOut)) => {
-                fault.cut_in(self.environment, entry, chosen)
-            }
-            _ => fault.cut(entry, &self.nodes, chosen),
-        }
+        let nodes = match entry.shape {
+            None | Some(Isolate | OneWayIn | OneWayOut) => &self.environment.nodes(),
+            Some(_) => &self.nodes,
+        };
+        fault.cut(self.environment, entry, nodes, chosen)
     }
 }

@@ -73,9 +73,6 @@ pub(super) async fn watch(
             };
             *sum = sum.saturating_add(*count);
         });
-        if stage == Stage::Running {
-            log.note_step(node, moment);
-        }
     }
     reached
 }

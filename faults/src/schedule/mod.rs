@@ -1,19 +1,41 @@
-//! A schedule of faults, as a plain value that is drawn from a seed ([`crate::Round::draw`]) or written by hand.
-//! It contains no ports, process ids or clock readings, so a seed always gives the same schedule. The
-//! schedule is part of `plan.json`.
+//! A schedule of faults, as a plain value that is drawn by the nemesis or written by hand. It contains no ports,
+//! process ids or clock readings.
 //!
 //! Times are measured from the start of the schedule. Targets are symbolic: [`crate::nemesis`] resolves
 //! them to nodes at each injection, and a replay resolves them again.
 //!
-//! Read `settings`, `budget` and `rounds` first. `rounds` draws the faults of a plan, many of them from `recipes`.
+//! `settings` says what may be drawn, and `budget` keeps a schedule within what the system claims to survive.
 
 pub(crate) mod budget;
-pub(crate) mod recipes;
-pub(crate) mod rounds;
 pub(crate) mod settings;
 
 use crate::entry::Entry;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A short schedule of related faults, which begins when the cluster has recovered from the previous one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Round {
+    /// The name of its recipe or of its class.
+    pub name: String,
+    /// The faults. Their times count from the start of the round, and their ids from 1.
+    pub schedule: Schedule,
+}
+
+impl Round {
+    /// The name of a round that the user has written.
+    pub const WRITTEN: &str = "schedule";
+    /// The name of a round with a single fault that lasts until another node has taken over from the leader.
+    pub const FAILOVER: &str = "failover";
+    /// The name of the round that tests durability by a crash of all nodes.
+    pub const OUTAGE: &str = "all-nodes";
+
+    /// Returns the latest time at which the last heal begins, if nothing is delayed.
+    #[must_use]
+    pub fn length(&self) -> Duration {
+        self.schedule.entries.iter().map(Entry::latest_end).max().unwrap_or_default()
+    }
+}
 
 /// All faults of a run, ordered by their earliest injection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The settings for drawing a schedule, and the reasons why no schedule can be drawn.
 
 use crate::classes::registry;
-use crate::fault::{Budget, Fault};
+use crate::fault::{Budget, Fault, NodeKind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use std::time::Duration;
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Intensity {
-    /// A class has half as many rounds of its own as usual.
+    /// A class has half of its usual weight.
     Rare,
-    /// A class has two rounds of its own in each batch.
+    /// A class has its usual weight.
     #[default]
     Usual,
-    /// A class has four times as many rounds of its own as usual.
+    /// A class has four times its usual weight.
     Dense,
 }
 
@@ -37,6 +37,10 @@ pub struct Settings {
     pub nodes: usize,
     /// What the system claims to survive.
     pub budget: Budget,
+    /// The kind of node that these settings describe, if the system has several.
+    pub kind: Option<NodeKind>,
+    /// The kinds that faults may hit, each with its classes. Empty if all nodes are alike.
+    pub kinds: Vec<(NodeKind, Vec<String>)>,
     /// The length of the work phase.
     pub work: Duration,
     /// The seed of all random choices.
@@ -51,7 +55,41 @@ impl Settings {
         let classes = classes.iter().map(|&class| class.to_owned()).collect();
         let majority = Budget::majority(nodes);
         let budget = Budget { down: majority.down.max(1), ..majority };
-        Self { classes, intensities: BTreeMap::new(), nodes, budget, work, seed }
+        Self {
+            classes,
+            intensities: BTreeMap::new(),
+            nodes,
+            budget,
+            kind: None,
+            kinds: Vec::new(),
+            work,
+            seed,
+        }
+    }
+
+    /// Returns the settings for each kind of node, as if it were the whole cluster.
+    pub(crate) fn of_each_kind(&self) -> Vec<Self> {
+        let of_kind = |(kind, classes): &(NodeKind, Vec<String>)| Self {
+            classes: classes.clone(),
+            nodes: kind.nodes.len(),
+            budget: kind.budget,
+            kind: Some(kind.clone()),
+            kinds: Vec::new(),
+            ..self.clone()
+        };
+        if self.kinds.is_empty() {
+            vec![self.clone()]
+        } else {
+            self.kinds.iter().map(of_kind).collect()
+        }
+    }
+
+    /// Checks that each class is known, and can have an effect.
+    ///
+    /// # Errors
+    /// Names the first class that is not.
+    pub fn check(&self) -> Result<(), ScheduleError> {
+        self.of_each_kind().iter().try_for_each(|settings| settings.faults().map(drop))
     }
 
     pub(crate) fn has(&self, class: &str) -> bool {

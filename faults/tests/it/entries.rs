@@ -1,6 +1,8 @@
 //! Builds entries by hand, and draws rounds of them.
 
-use faults::{Entry, Round, RoundOptions, ScheduleError, Settings, Target, Trigger};
+use crate::fake_environment::FakeEnvironment;
+use faults::{Entry, MomentLog, Nemesis, Playback, Receipt, Round, Settings, Target, Trigger};
+use std::future::pending;
 use std::time::Duration;
 
 /// Returns an entry without options. Its id and its seed are 1.
@@ -19,14 +21,46 @@ pub(crate) fn plain_entry(fault: &str, target: Target, at_ms: u64, duration_ms: 
     }
 }
 
-/// Draws the rounds for an election timeout of 300 ms.
-pub(crate) fn draw_rounds(settings: &Settings) -> Result<Vec<Round>, ScheduleError> {
-    let options =
-        RoundOptions { election: Some(Duration::from_millis(300)), ..RoundOptions::default() };
-    Round::draw(settings, &options)
+/// Returns a cluster for these settings, led by n1, that records its rounds.
+pub(crate) fn cluster(settings: &Settings) -> FakeEnvironment {
+    let mut environment = FakeEnvironment::new(settings.nodes as u16);
+    environment.moments = Some(MomentLog::default().into());
+    environment.machines = Some(Default::default());
+    environment.lead(1);
+    let seen = environment.seen.get_mut().unwrap();
+    seen.budget = Some(settings.budget);
+    seen.recovery = Duration::from_millis(200);
+    seen.refuses_second_kill = true;
+    environment
+}
+
+/// Returns the playback of a system with an election timeout of 300 ms.
+pub(crate) fn known_timers() -> Playback {
+    Playback { election: Some(Duration::from_millis(300)), ..Playback::default() }
+}
+
+/// Plays a whole run in which no failover is seen, and returns its receipts and its rounds.
+pub(crate) async fn play_run(
+    settings: &Settings,
+    playback: &Playback,
+    environment: &FakeEnvironment,
+) -> (Vec<Receipt>, Vec<Round>) {
+    let played =
+        Nemesis::play_rounds(settings, playback, environment, |_| pending(), pending()).await;
+    let log = environment.moments.as_ref().unwrap().lock().unwrap();
+    (played.receipts, log.rounds.clone())
+}
+
+/// Returns the rounds of a simulated run with [`known_timers`]. The run has its own thread, and so its own clock.
+pub(crate) fn draw_rounds(settings: &Settings) -> Vec<Round> {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn simulate(settings: &Settings) -> Vec<Round> {
+        play_run(settings, &known_timers(), &cluster(settings)).await.1
+    }
+    std::thread::scope(|scope| scope.spawn(|| simulate(settings)).join().unwrap())
 }
 
 /// Returns the entries of all rounds of [`draw_rounds`].
 pub(crate) fn draw_entries(settings: &Settings) -> Vec<Entry> {
-    draw_rounds(settings).unwrap().into_iter().flat_map(|round| round.schedule.entries).collect()
+    draw_rounds(settings).into_iter().flat_map(|round| round.schedule.entries).collect()
 }

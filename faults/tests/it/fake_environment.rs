@@ -69,8 +69,6 @@ pub(crate) struct FakeEnvironment {
     pub(crate) moments: Option<Mutex<faults::MomentLog>>,
     /// With machines, the links also carry the traffic that faults other than partitions need for an effect.
     pub(crate) machines: Option<FakeMachines>,
-    /// The sources of rounds that the plan switches off.
-    pub(crate) switched_off: &'static [&'static str],
     start: Instant,
     pub(crate) seen: Mutex<FakeState>,
 }
@@ -86,7 +84,6 @@ impl FakeEnvironment {
             nodes,
             kinds: Vec::new(),
             moments: None,
-            switched_off: &[],
             machines: None,
             start: Instant::now(),
             seen: Mutex::new(seen),
@@ -450,10 +447,6 @@ impl Environment for FakeEnvironment {
 
     fn processors(&self) -> Option<&dyn faults::Processors> {
         Some(self.machines.as_ref()?)
-    }
-
-    fn share(&self, source: &str) -> Option<u32> {
-        self.switched_off.contains(&source).then_some(0)
     }
 
     fn disks(&self) -> Option<&dyn Disks> {

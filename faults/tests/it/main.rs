@@ -32,7 +32,6 @@ mod one_way;
 mod order;
 mod own_classes;
 mod pace;
-mod pinned;
 mod processes;
 mod proof;
 mod real_ext4;
@@ -44,6 +43,5 @@ mod shared;
 #[path = "../../../cluster/tests/it/simulated_time.rs"]
 mod simulated_time;
 mod small_disk_faults;
-mod themes;
 mod transparency;
 mod upgrades;

@@ -1,9 +1,9 @@
 //! Tests faults that wait for a log line, and the strikes that a run chooses. `mounted_disk` tests the moments of disks.
 
+use crate::entries::{known_timers, play_run};
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    Budget, Environment, LoadChange, LoadMix, MomentLog, Nemesis, Playback, Receipt, Round,
-    RoundOptions, Schedule, Settings, Target,
+    Budget, Environment, MomentLog, Nemesis, Playback, Receipt, Round, Schedule, Settings,
 };
 use history::NodeId;
 use serde_json::json;
@@ -77,49 +77,40 @@ async fn a_restart_is_struck_only_if_its_moment_comes() {
 }
 
 /// Plays two minutes on nodes that survive the loss of only one, and log three lines at different rates.
-async fn run(seed: u64, replayed: Vec<Schedule>) -> MomentLog {
+async fn run(seed: u64, rounds: Vec<Round>) -> MomentLog {
     let every = |ms, line| {
         (0..120_000).step_by(ms).zip((1..=3).cycle()).map(move |(at, node)| (at, node, line))
     };
     let environment =
-        cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(3100, "rare")));
-    environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
-    let mut settings = Settings::new(&["pause", "partition"], 3, Duration::from_secs(120), seed);
+        cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(1900, "rare")));
+    let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(120), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
-    let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
-    let playback = Playback {
-        strikes_moments: true,
-        election: Some(Duration::from_millis(100)),
-        ..Playback::default()
-    };
 
-    Nemesis::play_drawn(&rounds, &settings, playback, &environment, |_| pending(), pending()).await;
+    let playback = Playback { rounds, strikes_moments: true, ..known_timers() };
+    play_run(&settings, &playback, &environment).await;
     environment.moments.unwrap().into_inner().unwrap()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_strikes_every_moment_and_a_replay_repeats_them() {
-    let moments = |log: &MomentLog| {
+async fn a_run_strikes_every_moment_and_a_replay_waits_only_for_those_that_came() {
+    let moments = |rounds: &[Round]| {
         Vec::from_iter(
-            log.strikes.iter().map(|round| round.entries.last().unwrap().aim().unwrap().any_of),
+            rounds.iter().filter_map(|round| Some(round.schedule.entries[0].aim()?.any_of)),
         )
     };
     for seed in 0..3 {
-        let mut log = run(seed, Vec::new()).await;
-        let size = log.growth.last().unwrap();
+        let MomentLog { growth, mut rounds, .. } = run(seed, Vec::new()).await;
+        let size = growth.last().unwrap();
         assert_eq!((size.seen, size.struck), (3, 3), "seed {seed}");
-        // The rare line may not come again within the wait.
-        log.strikes.retain(|round| round.entries[0].how["moment"]["any_of"][0] != "log rare");
-        let again = run(seed + 10, log.strikes.clone()).await;
-        assert!(
-            log.strikes.len() > 3 && moments(&again).starts_with(&moments(&log)),
-            "seed {seed}"
-        );
+
+        rounds.retain(|round| round.name == "strike");
+        let struck = moments(&rounds);
+        assert!(struck.len() > 3 && struck.iter().all(|any_of| any_of.len() == 1), "{struck:?}");
+        assert!(moments(&run(seed + 10, rounds).await.rounds).starts_with(&struck), "seed {seed}");
     }
 }
 
-/// Makes nodes log what they do only in rare states: in a snapshot, when the leader is paused, and on their return from
-/// a partition of more than 12 s.
+/// Makes nodes log what they do only in rare states: in a snapshot, and on their return from a long partition.
 async fn log_rare_states(environment: &FakeEnvironment) {
     let mut events = 0;
     let mut receipts = 0;
@@ -128,148 +119,38 @@ async fn log_rare_states(environment: &FakeEnvironment) {
         let mut seen = environment.seen.lock().unwrap();
         let mut lines = Vec::new();
         let soon = environment.now().0 / 1_000_000 + 60;
-        for (class, event) in
-            seen.events[events..].iter().filter(|event| event.1["phase"] == "start")
-        {
-            for node in serde_json::from_value::<Vec<NodeId>>(event["nodes"].clone()).unwrap() {
-                lines.extend((class == "snapshot").then_some((soon, node.0, "compacting")));
-                let is_missed = class == "pause" && event["target"] == "leader";
-                lines.extend(is_missed.then_some((soon, node.0 % 3 + 1, "campaigning")));
-            }
+
+        let starts = seen.events[events..].iter().filter(|event| event.1["phase"] == "start");
+        for (_, event) in starts.filter(|(class, _)| class == "snapshot") {
+            let nodes: Vec<NodeId> = serde_json::from_value(event["nodes"].clone()).unwrap();
+            lines.extend(nodes.iter().map(|node| (soon, node.0, "compacting")));
         }
+        let seconds = |receipt: &Receipt| {
+            receipt.healed.unwrap().as_seconds() - receipt.injected.as_seconds()
+        };
         let returns = seen.receipts[receipts..].iter().filter(|receipt| seconds(receipt) > 12.0);
         lines.extend(returns.map(|receipt| (soon, receipt.nodes[0].0, "installing")));
+
         events = seen.events.len();
         receipts = seen.receipts.len();
         seen.lines.extend(lines);
     }
 }
 
-fn seconds(receipt: &Receipt) -> f64 {
-    receipt.healed.unwrap().as_seconds() - receipt.injected.as_seconds()
-}
-
-/// Explores three nodes for a quarter of an hour, without themes. They survive a crash of `crash` nodes.
-async fn explore(crash: usize, replayed: Vec<Schedule>) -> (FakeEnvironment, Vec<Receipt>) {
-    explore_without(&["theme"], crash, replayed).await
-}
-
-async fn explore_without(
-    sources: &'static [&'static str],
-    crash: usize,
-    replayed: Vec<Schedule>,
-) -> (FakeEnvironment, Vec<Receipt>) {
-    let seed = replayed.len() as u64;
-
-    let mut environment = cluster([]);
-    environment.switched_off = sources;
-    // The other lines are rare beside this one.
-    let catalog = serde_json::from_value(json!({"log serving": {"seen": 100_000}})).unwrap();
-    environment.moments.as_ref().unwrap().lock().unwrap().catalog = catalog;
-    environment.seen.lock().unwrap().recovery = Duration::from_millis(300);
-    environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
-
-    let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
-    let mut settings = Settings::new(&classes, 3, Duration::from_secs(900), seed);
-    settings.budget.crash = crash;
-    let options =
-        RoundOptions { election: Some(Duration::from_millis(500)), ..RoundOptions::default() };
-    let playback = Playback {
-        strikes_moments: true,
-        explores: true,
-        election: options.election,
-        ..Playback::default()
-    };
-    let rounds = Round::draw(&settings, &options).unwrap();
-
-    let played = tokio::select! {
-        biased;
+#[tokio::test(start_paused = true)]
+async fn a_long_run_strikes_in_maintenance_and_in_the_return_from_a_long_absence() {
+    let environment = cluster([]);
+    let settings =
+        Settings::new(&["kill", "partition", "snapshot"], 3, Duration::from_secs(1800), 1);
+    let playback = Playback { strikes_moments: true, ..known_timers() };
+    let (receipts, _) = tokio::select! {
+        played = play_run(&settings, &playback, &environment) => played,
         () = log_rare_states(&environment) => unreachable!(),
-        played = Nemesis::play_drawn(&rounds, &settings, playback, &environment, |_| pending(), pending()) => played,
     };
-    (environment, played.receipts)
-}
 
-fn is_struck_at(receipt: &Receipt, line: &str) -> bool {
-    receipt.strike().is_some_and(|strike| strike.moment.to_string() == format!("log {line}"))
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_leads() {
-    let (_, receipts) = explore(3, Vec::new()).await;
-    let struck = receipts.iter().position(|receipt| is_struck_at(receipt, "installing")).unwrap();
-    let [absence, crash, next] = &receipts[struck - 1..struck + 2] else { unreachable!() };
-    assert!((12.0..24.0).contains(&seconds(absence)), "{absence:?}");
-    assert_eq!([&absence.nodes, &next.nodes], [&crash.nodes; 2]);
-    assert_eq!(next.fault, "transfer");
-}
-
-#[tokio::test(start_paused = true)]
-async fn maintenance_and_elections_are_struck_only_within_the_claim() {
-    for crash in [1, 3] {
-        let (environment, receipts) = explore_without(&[], crash, Vec::new()).await;
-        let count = |line| receipts.iter().filter(|receipt| is_struck_at(receipt, line)).count();
-        assert!(count("compacting") > 10, "{}", count("compacting"));
-        assert_eq!(
-            count("campaigning") > 0,
-            crash == 3,
-            "only a system that survives the crash of all has its elections struck"
-        );
-        assert_eq!(
-            environment.seen.lock().unwrap().most_down > 1,
-            crash == 3,
-            "otherwise at most one node is down at a time"
-        );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
-    let (_, receipts) = explore(3, Vec::new()).await;
-    let is_transfer = |receipt: &&Receipt| receipt.fault == "transfer" && receipt.effective;
-    let is_named =
-        |receipt: &Receipt| receipt.fault == "kill" && matches!(receipt.target, Target::Node(_));
-    let swaps = Vec::from_iter(
-        receipts.split(|receipt| !is_named(receipt)).filter(|all| matches!(all.len(), 3 | 5)),
-    );
-    assert!([3, 5].iter().all(|kills| swaps.iter().any(|swap| swap.len() == *kills)));
-
-    for swap in swaps {
-        let [outdated, .., leader, witness] = swap else { unreachable!() };
-        let transfer = receipts.iter().filter(is_transfer).rfind(|receipt| receipt.id < leader.id);
-        assert_eq!(leader.nodes[0], transfer.map_or(NodeId(1), |receipt| receipt.nodes[0]));
-        assert!(swap.iter().all(|receipt| receipt.effective), "{swap:?}");
-        // The outdated node, the witness and the leader go down in this order, and then return in it.
-        let down = [outdated, witness, leader].map(|receipt| Some(receipt.injected));
-        let up = [outdated, witness, leader].map(|receipt| receipt.healed);
-        assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
-    let (first, receipts) = explore(3, Vec::new()).await;
-    let recorded = first.moments.as_ref().unwrap().lock().unwrap().strikes.clone();
-    let (second, again) = explore(3, recorded).await;
-
-    let by_clock = |receipts: &[Receipt]| {
-        let faults = receipts.iter().filter(|receipt| receipt.strike().is_none()).take(200);
-        Vec::from_iter(
-            faults.map(|receipt| (receipt.fault.clone(), receipt.target, receipt.how.clone())),
-        )
-    };
-    assert_eq!(by_clock(&receipts), by_clock(&again));
-
-    for (environment, receipts) in [(first, receipts), (second, again)] {
-        let loads = environment.seen.into_inner().unwrap().loads;
-        assert_eq!(loads.last().unwrap().1, LoadChange::default());
-        let has_stretch = loads.windows(2).any(|pair| {
-            let (from, load) = pair[0];
-            let (to, _) = pair[1];
-            (load.mix, load.speedup.get()) == (LoadMix::Contention, 10)
-                && to.as_seconds() - from.as_seconds() > 9.0
-                && receipts.iter().all(|receipt| !(from..to).contains(&receipt.injected))
-        });
-        assert!(has_stretch, "a stretch of contention without faults is played");
+    let struck =
+        Vec::from_iter(receipts.iter().filter_map(|receipt| Some(receipt.strike()?.describe())));
+    for line in ["compacting", "installing"] {
+        assert!(struck.iter().any(|moment| moment.contains(line)), "{line}");
     }
 }

@@ -342,7 +342,7 @@ async fn every_drawn_round_can_be_played_within_its_budget() {
         // A system that survives an outage also gets rounds without a majority.
         settings.budget.crash = settings.budget.down;
 
-        for Round { schedule, .. } in draw_rounds(&settings).unwrap() {
+        for Round { schedule, .. } in draw_rounds(&settings) {
             let stage = FakeEnvironment::new(5);
             stage.lead(3);
             let played = play(&stage, &schedule).await;

@@ -1,7 +1,8 @@
 //! Tests the classes that a system defines by commands: their scope, how they are drawn, and how they are played.
 
+use crate::entries::{self, known_timers, play_run};
 use crate::fake_environment::FakeEnvironment;
-use faults::{Budget, Nemesis, OwnClass, OwnClasses, Receipt, Round, Schedule, Settings, registry};
+use faults::{Budget, Nemesis, OwnClass, OwnClasses, Receipt, Schedule, Settings, registry};
 use serde_json::json;
 use std::future::pending;
 use std::time::Duration;
@@ -49,14 +50,14 @@ fn a_name_means_what_the_system_in_scope_says() {
     );
 }
 
-#[test]
-fn own_classes_are_drawn_and_bring_the_recipes_of_their_names() {
+#[tokio::test(start_paused = true)]
+async fn own_classes_are_drawn_and_bring_the_recipes_of_their_names() {
     let names = ["compact", "wipe", "membership", "transfer", "partition"];
     for seed in 0..5 {
         let settings = Settings::new(&names, 5, Duration::from_secs(120), seed);
-        let rounds = classes(true)
-            .sync_scope(|| Round::draw(&settings, &faults::RoundOptions::default()))
-            .unwrap();
+        let environment = entries::cluster(&settings);
+        let (_, rounds) =
+            classes(true).scope(play_run(&settings, &known_timers(), &environment)).await;
         let has = |wanted: &[&str]| {
             rounds
                 .iter()

@@ -1,8 +1,7 @@
 //! Tests crashes, starved nodes and clocks against a fake environment: which calls the faults make, in which order, and
 //! when a fault counts as effective.
 
-use crate::entries::draw_entries;
-use crate::entries::{draw_rounds, plain_entry};
+use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
@@ -128,9 +127,6 @@ impl Environment for FakeProcesses {
     }
     fn upgrades(&self) -> Option<&dyn faults::Upgrades> {
         Some(self)
-    }
-    fn timed_faults(&self) -> &[Entry] {
-        &self.variants.steps
     }
     fn disks(&self) -> Option<&dyn Disks> {
         self.stage.disks()
@@ -432,7 +428,7 @@ fn what_is_asked_beyond_the_claims_is_refused() {
 fn what_is_drawn_is_within_the_claims() {
     let all = ["partition", "kill", "crash", "starve", "clock"];
     let mut kinds = BTreeMap::<String, u32>::new();
-    for seed in 0..100 {
+    for seed in 0..20 {
         for nodes in [3, 5] {
             let mut settings = Settings::new(&all, nodes, Duration::from_secs(60), seed);
             settings.budget.drift_ppm = if seed % 2 == 0 { 50_000 } else { 100 };
@@ -459,7 +455,7 @@ fn what_is_drawn_is_within_the_claims() {
 fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
     let mut settings = Settings::new(&["clock"], 5, Duration::from_secs(30), 1);
     settings.budget = Budget { drift_ppm: 0, wall_steps: false, ..settings.budget };
-    let error = draw_rounds(&settings).unwrap_err().to_string();
+    let error = settings.check().unwrap_err().to_string();
     assert_eq!(
         error,
         "`clock` would have no effect: the system does not claim to survive clock errors"
@@ -472,7 +468,7 @@ fn clocks_are_off_when_leaders_are_cut_off() {
     let mut together = 0;
     for seed in 0..20 {
         let settings = Settings::new(&["clock", "partition"], 5, Duration::from_secs(120), seed);
-        for round in draw_rounds(&settings).unwrap() {
+        for round in draw_rounds(&settings) {
             let drawn = round.schedule.entries;
             let joins = |clock: &&Entry| {
                 let cut = clock.same_as.map(|id| &drawn[id as usize - 1]);

@@ -1,9 +1,10 @@
 //! Tests how rounds are drawn, and that each one waits until the cluster has recovered.
 
+use crate::entries::{cluster, draw_rounds, known_timers, play_run};
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    BoxFuture, Budget, Environment, Nemesis, Playback, RECIPES, Receipt, Round, RoundOptions,
-    Settings, Trigger, registry,
+    BoxFuture, Budget, Entry, Nemesis, NodeKind, Playback, Receipt, Round, Settings, Target,
+    Trigger, registry,
 };
 use history::NodeId;
 use serde_json::json;
@@ -14,81 +15,37 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const WORK: Duration = Duration::from_secs(30);
+const CORE: [&str; 5] = ["kill", "partition", "pause", "power-loss", "slow"];
 
-fn drawn(nodes: usize, election_ms: u64, seed: u64) -> (Settings, Vec<Round>) {
-    let classes: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
-    let settings = Settings::new(&classes, nodes, WORK, seed);
-    let election = Some(Duration::from_millis(election_ms));
-    let options = RoundOptions { election, skips_opening: true, ..RoundOptions::default() };
-    let drawn = Round::draw(&settings, &options).unwrap();
-    (settings, drawn)
-}
-
-/// Returns a round with a single fault that lasts one second.
-fn round(class: &str) -> Round {
+/// Returns a written round with a single fault that lasts one second.
+fn written(class: &str) -> Round {
     let entry = json!({"id": 1, "fault": class, "trigger": {"at": {"ms": 0}},
         "duration_ms": 1000, "target": "one", "seed": 1});
-    serde_json::from_value(json!({"name": class, "schedule": {"entries": [entry]}})).unwrap()
+    serde_json::from_value(json!({"name": Round::WRITTEN, "schedule": {"entries": [entry]}}))
+        .unwrap()
 }
 
-async fn play(rounds: &[Round], environment: &FakeEnvironment) -> Vec<Receipt> {
-    let settings = Settings::new(&[], environment.nodes().len(), WORK, 0);
-    let playback = Playback::default();
-    Nemesis::play_drawn(rounds, &settings, playback, environment, |_| pending(), sleep(WORK))
+async fn play(rounds: Vec<Round>, environment: &FakeEnvironment) -> Vec<Receipt> {
+    let playback = Playback { rounds, ..known_timers() };
+    let settings = Settings::new(&[], 3, WORK, 0);
+    Nemesis::play_rounds(&settings, &playback, environment, |_| pending(), sleep(WORK))
         .await
         .receipts
 }
 
-#[test]
-fn every_class_and_every_whole_recipe_is_dealt() {
-    for (nodes, seed) in (3..=6).cycle().zip(0..20) {
-        let (settings, rounds) = drawn(nodes, 60, seed);
-        let names: BTreeSet<&str> = rounds.iter().map(|round| round.name.as_str()).collect();
-        assert!(settings.classes.iter().all(|class| names.contains(class.as_str())), "{names:?}");
-        for recipe in &RECIPES {
-            let round = rounds.iter().find(|round| round.name == recipe.name).unwrap();
-            assert!(round.schedule.entries.len() >= recipe.steps.len(), "{round:?}");
-        }
-    }
+async fn rounds_of(settings: &Settings, playback: &Playback) -> Vec<Round> {
+    play_run(settings, playback, &cluster(settings)).await.1
 }
 
-#[test]
-fn recipes_with_options_or_a_majority_are_possible_at_every_size() {
-    for nodes in 3..=6 {
-        let (_, rounds) = drawn(nodes, 45, 1);
-        for (name, steps) in [
-            ("majority-is-removed", 2),
-            ("recovery-is-recovered", 4),
-            ("elections-in-disorder", 2),
-            ("syncs-fail-everywhere", 1),
-            ("snapshot-sync-fails", 2),
-        ] {
-            let round = rounds.iter().find(|round| round.name == name);
-            assert!(round.is_some_and(|round| round.schedule.entries.len() >= steps), "{name}");
-        }
-    }
-}
-
-#[test]
-fn rounds_keep_pace_with_the_election_timeout() {
-    let [(_, fast), (_, usual)] = [60, 300].map(|election_ms| drawn(5, election_ms, 1));
-    for (fast, usual) in fast.iter().zip(&usual) {
-        let difference = fast.length().abs_diff(usual.length() / 5);
-        assert!(difference < Duration::from_millis(20), "{fast:?} {usual:?}");
-    }
-    let votes = fast.iter().find(|round| round.name == "late-votes").unwrap();
-    assert_eq!(votes.schedule.entries[0].how, json!({"latency_ms": 12, "jitter_ms": 6}));
-    let clock = fast.iter().find(|round| round.name == "clock-back-in-pause").unwrap();
-    assert_eq!(clock.schedule.entries[1].how, json!({"step_ms": -5000}), "a step is not scaled");
-    let disks = fast.iter().find(|round| round.name == "slow-disks-start").unwrap();
-    assert_eq!(disks.schedule.entries[0].how, json!({"ms": 10}));
+fn entries(rounds: &[Round]) -> impl Iterator<Item = &Entry> {
+    rounds.iter().flat_map(|round| &round.schedule.entries)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_round_waits_until_the_cluster_has_recovered() {
     let environment = FakeEnvironment::new(3);
     environment.seen.lock().unwrap().recovery = Duration::from_secs(8);
-    let receipts = play(&[round("kill"), round("pause")], &environment).await;
+    let receipts = play(vec![written("kill"), written("pause")], &environment).await;
     let text = |receipt: &Receipt| {
         format!("{} {} {:.0}", receipt.id, receipt.fault, receipt.injected.as_seconds())
     };
@@ -100,35 +57,173 @@ async fn a_round_waits_until_the_cluster_has_recovered() {
 async fn no_round_follows_a_fault_that_was_not_healed() {
     let environment = FakeEnvironment::new(3);
     environment.fail("restart", 3);
-    assert_eq!(
-        play(&[round("kill")], &environment).await.len(),
-        1,
-        "the first kill cannot be healed"
-    );
+    let receipts = play(vec![written("kill")], &environment).await;
+    assert_eq!(receipts.len(), 1, "the first kill cannot be healed");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_class_whose_round_would_come_too_late_is_played_earlier() {
-    let rounds = [vec![round("kill"); 40], vec![round("pause")]].concat();
-    let receipts = play(&rounds, &FakeEnvironment::new(3)).await;
-    assert_eq!(receipts.iter().filter(|receipt| receipt.fault == "pause").count(), 1);
-    assert!(receipts.last().unwrap().healed.unwrap().as_seconds() < 29.5, "the end is quiet");
+async fn a_replay_plays_the_recorded_rounds_whatever_its_seed_is() {
+    let recorded = rounds_of(&Settings::new(&CORE, 3, WORK, 1), &known_timers()).await;
+    let playback = Playback { rounds: recorded.clone(), ..known_timers() };
+    let again = rounds_of(&Settings::new(&CORE, 3, WORK * 2, 2), &playback).await;
+    assert!(recorded.len() > 10 && again.starts_with(&recorded));
+    assert!(again.len() > recorded.len(), "the rest of the time gets new rounds");
+}
+
+/// No node ever takes over, so the first fault takes all the time that it gets.
+#[tokio::test(start_paused = true)]
+async fn every_class_and_the_outage_have_their_turn_in_a_short_run() {
+    for seed in 0..30 {
+        for (seconds, election) in [(6, None), (20, None), (5, known_timers().election)] {
+            let settings = Settings::new(&CORE, 3, Duration::from_secs(seconds), seed);
+            let playback = Playback { election, tests_outage: true, ..Playback::default() };
+            let (receipts, rounds) = play_run(&settings, &playback, &cluster(&settings)).await;
+
+            let played = BTreeSet::from_iter(receipts.iter().map(|receipt| receipt.fault.as_str()));
+            assert_eq!(played, CORE.into(), "seed {seed}, {seconds} s");
+            assert!(
+                rounds.iter().any(|round| round.name == Round::OUTAGE),
+                "seed {seed}, {seconds} s"
+            );
+        }
+    }
+}
+
+/// The list of recipes is private, so this reads it from the source.
+#[tokio::test(start_paused = true)]
+async fn every_recipe_can_be_played() {
+    let mut classes = Vec::from_iter(registry::all().iter().map(|fault| fault.name()));
+    classes.retain(|class| *class != "upgrade");
+    let mut played = BTreeSet::new();
+    for (seed, has_shards) in (0..8).zip([false, false, false, true].into_iter().cycle()) {
+        let settings = Settings::new(&classes, 5, WORK * 20, seed);
+        let environment = cluster(&settings);
+        environment.seen.lock().unwrap().reads_raft = seed == 0;
+        let election = Some(Duration::from_millis(100));
+        let playback = Playback { election, has_shards, has_leases: true, ..Playback::default() };
+        played.extend(
+            play_run(&settings, &playback, &environment)
+                .await
+                .1
+                .into_iter()
+                .map(|round| round.name),
+        );
+    }
+
+    let source = [
+        include_str!("../../src/nemesis/generator/recipes/mod.rs"),
+        include_str!("../../src/nemesis/generator/recipes/consensus.rs"),
+        include_str!("../../src/nemesis/generator/recipes/shards.rs"),
+    ]
+    .concat();
+    let rows = source.split("recipe(").chain(source.split("of_shards("));
+    let names = rows.filter_map(|row| row.trim_start().strip_prefix('"')?.split('"').next());
+    // The fake nodes cannot be asked to stop, and the row of a class has no name of its own.
+    let unplayed = Vec::from_iter(names.filter(|name| !played.contains(*name)));
+    assert_eq!(unplayed, ["", "orderly-stop"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rounds_keep_pace_with_the_election_timeout() {
+    let settings = Settings::new(&["partition", "slow"], 5, WORK * 10, 1);
+    let playback = Playback { election: Some(Duration::from_millis(60)), ..Playback::default() };
+    let rounds = rounds_of(&settings, &playback).await;
+
+    // The recipe has a latency of 220 ms for 1,100 ms. The system is five times as fast, and 10 ms are not scaled.
+    let slow =
+        &rounds.iter().find(|round| round.name == "late-answers").unwrap().schedule.entries[0];
+    assert_eq!((&slow.how, slow.duration.as_millis()), (&json!({"latency_ms": 44}), 228));
+}
+
+/// A restart may take any time, and may lose the writes that an earlier fault has kept from another node.
+#[test]
+fn a_restart_leaves_room_for_no_other_node_unless_the_system_is_durable() {
+    for (crash, expected) in [(1, false), (3, true)] {
+        let mut has_both = false;
+        for seed in 0..10 {
+            let mut settings = Settings::new(&["kill", "partition", "pause"], 3, WORK * 4, seed);
+            settings.budget.crash = crash;
+            has_both |= draw_rounds(&settings).iter().any(|round| {
+                let free = round.schedule.entries.iter().filter(|entry| entry.same_as.is_none());
+                round.schedule.classes().contains(&"kill") && free.count() > 1
+            });
+        }
+        assert_eq!(has_both, expected, "a crash of {crash} nodes is claimed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_row_is_played_only_if_the_system_has_what_it_needs() {
+    type Change = fn(&mut Playback, &FakeEnvironment);
+    type Sign = fn(&Round) -> bool;
+    let cases: [(&str, Change, Sign); 5] = [
+        (
+            "a leader",
+            |playback, _| playback.is_leaderless = false,
+            |round| {
+                let waits = |entry: &Entry| matches!(entry.trigger, Trigger::OnLeaderChange { .. });
+                round.name == Round::FAILOVER || round.schedule.entries.iter().any(waits)
+            },
+        ),
+        (
+            "a limit for a failover",
+            |playback, _| playback.failover_limit = Some(Duration::from_secs(1)),
+            |round| {
+                round.name == Round::FAILOVER
+                    && round.schedule.entries[0].target == Target::LeaderMinority
+            },
+        ),
+        ("leases", |playback, _| playback.has_leases = true, |round| round.name == "long-silence"),
+        (
+            "Raft",
+            |_, cluster| cluster.seen.lock().unwrap().reads_raft = true,
+            |round| round.name == "rivals",
+        ),
+        (
+            "durability",
+            |playback, _| playback.tests_outage = true,
+            |round| round.name == Round::OUTAGE,
+        ),
+    ];
+
+    for (need, supply, is_sign) in cases {
+        for has_need in [false, true] {
+            let settings = Settings::new(&["partition", "kill", "message"], 5, WORK * 2, 1);
+            let environment = cluster(&settings);
+            let mut playback = Playback { is_leaderless: true, ..known_timers() };
+            if has_need {
+                supply(&mut playback, &environment);
+            }
+            let (_, rounds) = play_run(&settings, &playback, &environment).await;
+            assert_eq!(rounds.iter().any(is_sign), has_need, "{need}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_kind_of_node_gets_only_its_own_classes() {
+    let kind = |name, first: u16| {
+        NodeKind::new(name, (first..first + 3).map(NodeId).collect(), Budget::majority(3))
+    };
+    let kinds = [(kind("db", 1), "kill"), (kind("store", 4), "partition")];
+    let mut settings = Settings::new(&["kill", "partition"], 6, WORK, 1);
+    settings.kinds =
+        kinds.iter().map(|(kind, class)| (kind.clone(), vec![(*class).to_owned()])).collect();
+    let mut environment = cluster(&settings);
+    environment.kinds = kinds.map(|(kind, _)| kind).into();
+
+    let (_, rounds) = play_run(&settings, &known_timers(), &environment).await;
+    let hit =
+        BTreeSet::from_iter(entries(&rounds).map(|entry| (entry.kind(), entry.fault.as_str())));
+    assert_eq!(hit, [(Some("db"), "kill"), (Some("store"), "partition")].into());
 }
 
 #[test]
-fn some_rounds_end_with_a_restart_of_a_node_that_has_just_recovered() {
-    let rounds = (0..20).flat_map(|seed| drawn(5, 300, seed).1);
-    let mut restarts = BTreeSet::new();
-    for round in rounds.filter(|round| round.name == "old-leader-with-one") {
-        let (partition, others) = round.schedule.entries.split_first().unwrap();
-        let kill = others.iter().find(|entry| entry.fault == "kill");
-        restarts.insert(kill.is_some());
-        if let Some(kill) = kill {
-            assert_eq!(kill.same_as, Some(partition.id));
-            assert!(kill.trigger.earliest() > partition.latest_end(), "{round:?}");
-        }
+fn a_single_node_works_for_most_of_each_round() {
+    for round in draw_rounds(&Settings::new(&["kill", "pause", "power-loss"], 1, WORK * 4, 1)) {
+        let starts = round.schedule.entries.iter().map(|entry| entry.trigger.earliest());
+        assert!(starts.min().unwrap() * 3 >= round.length() * 2, "{round:?}");
     }
-    assert_eq!(restarts.len(), 2, "some rounds have a restart, and some have none");
 }
 
 /// How the fake cluster of [`play_paced`] reacts when a node is hit.
@@ -171,11 +266,10 @@ async fn play_paced(
         })
     };
 
-    let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
     let end = sleep(settings.work);
-    let playback = Playback { is_scaled: true, failover: stated, ..Playback::default() };
+    let playback = Playback { failover: stated, ..Playback::default() };
     let played =
-        Nemesis::play_drawn(&rounds, &settings, playback, &environment, await_takeover, end).await;
+        Nemesis::play_rounds(&settings, &playback, &environment, await_takeover, end).await;
     (played.receipts, failovers.load(Relaxed))
 }
 
@@ -227,161 +321,4 @@ async fn the_search_for_a_failover_ends_if_there_is_none() {
     let first: Vec<String> =
         receipts[..4].iter().map(|receipt| format!("{:.1}", seconds(receipt))).collect();
     assert_eq!(first, ["4.2", "0.2", "0.2", "5.9"], "then the stated time counts");
-}
-
-#[test]
-fn paced_rounds_play_every_class_first_and_restart_nodes_last() {
-    let classes = ["kill", "partition", "pause", "power-loss", "slow"];
-    for seed in 0..10 {
-        let rounds =
-            Round::draw(&Settings::new(&classes, 5, WORK, seed), &RoundOptions::default()).unwrap();
-        let first: Vec<&str> =
-            rounds[..6].iter().flat_map(|round| round.schedule.classes()).collect();
-        assert_eq!(first[..2], ["partition"; 2]);
-        let sorted =
-            |classes: &[&str]| BTreeSet::from_iter(classes.iter().map(|&class| class.to_owned()));
-        assert_eq!(sorted(&first[2..4]), sorted(&["pause", "slow"]));
-        assert_eq!(sorted(&first[4..]), sorted(&["kill", "power-loss"]));
-    }
-}
-
-/// A restart may take any time, so with a budget of one node, nothing may hit another node after a kill.
-#[test]
-fn a_paced_round_stays_within_the_budget_however_slow_a_restart_is() {
-    let mut combined = 0;
-    for seed in 0..40 {
-        let settings = Settings::new(&["kill", "partition", "pause"], 5, WORK, seed);
-        let settings =
-            Settings { budget: Budget { down: 1, crash: 1, ..Budget::default() }, ..settings };
-        for round in Round::draw(&settings, &RoundOptions::default()).unwrap() {
-            let entries = &round.schedule.entries;
-            combined += usize::from(entries.len() > 1);
-            assert!(entries.iter().all(|entry| entry.shape.is_some() || entry.target.size(5) == 1));
-            for kill in entries.iter().filter(|entry| entry.fault == "kill") {
-                let is_later =
-                    |entry: &&faults::Entry| entry.trigger.earliest() > kill.trigger.earliest();
-                assert_eq!(entries.iter().find(is_later), None, "{round:?}");
-            }
-        }
-    }
-    assert!(combined > 100, "{combined}");
-}
-
-fn draw(classes: &[&str], nodes: usize, change: impl Fn(&mut RoundOptions)) -> Vec<Round> {
-    let mut options = RoundOptions::default();
-    change(&mut options);
-    Round::draw(&Settings::new(classes, nodes, WORK * 4, 1), &options).unwrap()
-}
-
-#[test]
-fn without_a_leader_no_round_waits_for_one() {
-    for is_leaderless in [false, true] {
-        let rounds =
-            draw(&["kill", "partition", "pause"], 5, |it| it.is_leaderless = is_leaderless);
-        let mut entries = rounds.iter().flat_map(|round| &round.schedule.entries);
-        let waits = entries.any(|entry| matches!(entry.trigger, Trigger::OnLeaderChange { .. }));
-        let measures = rounds.iter().any(|round| round.name == Round::FAILOVER);
-        assert_eq!([waits, measures], [!is_leaderless; 2]);
-    }
-}
-
-#[test]
-fn faults_of_packets_come_first_where_nodes_use_udp() {
-    for uses_udp in [false, true] {
-        let classes = ["partition", "pause", "packet-loss", "packet-reorder"];
-        let rounds = draw(&classes, 3, |it| it.uses_udp = uses_udp);
-        assert!(rounds[..2].iter().all(|round| round.name.starts_with("packet-") == uses_udp));
-    }
-}
-
-#[test]
-fn a_single_node_works_for_two_thirds_of_each_round() {
-    for round in draw(&["kill", "pause", "power-loss"], 1, |_| ()) {
-        let starts = round.schedule.entries.iter().map(|entry| entry.trigger.earliest());
-        assert!(starts.min().unwrap() * 3 >= round.length() * 2, "{round:?}");
-    }
-}
-
-#[test]
-fn backups_are_taken_during_the_other_faults() {
-    let rounds = draw(&["kill", "partition", "restore"], 5, |_| ());
-    assert!(rounds[4..].iter().all(
-        |round| round.name == Round::FAILOVER || round.schedule.classes().contains(&"restore")
-    ));
-}
-
-/// No node ever takes over. A round always waits for the recovery, so a slow cluster gets fewer classes.
-#[tokio::test(start_paused = true)]
-async fn every_named_class_has_its_turn_in_a_short_run_if_the_cluster_recovers() {
-    let classes = ["kill", "partition", "pause"];
-    for (seconds, recovery_ms, is_scaled, count) in
-        [(2, 100, true, 3), (3, 0, false, 3), (5, 1500, true, 2), (8, 2500, false, 2)]
-    {
-        let settings = Settings::new(&classes, 3, Duration::from_secs(seconds), 1);
-        let options = RoundOptions {
-            election: (!is_scaled).then_some(Duration::from_millis(300)),
-            ..RoundOptions::default()
-        };
-        let playback = Playback { is_scaled, fits_classes: true, ..Playback::default() };
-        let rounds = Round::draw(&settings, &options).unwrap();
-
-        let environment = FakeEnvironment::new(3);
-        environment.seen.lock().unwrap().recovery = Duration::from_millis(recovery_ms);
-        let takeover = |_| pending();
-        let end = sleep(settings.work);
-        let played =
-            Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
-
-        let seen =
-            BTreeSet::from_iter(played.receipts.iter().map(|receipt| receipt.fault.as_str()));
-        assert_eq!(seen.len(), count, "{seconds} s");
-        assert!(
-            played
-                .receipts
-                .iter()
-                .all(|receipt| receipt.healed.unwrap().as_seconds() < seconds as f64 - 0.3)
-        );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
-    let environment = FakeEnvironment::new(3);
-    let playback = Playback { fits_classes: true, ..Playback::default() };
-    let rounds = [round("kill"), round("pause")];
-    let settings = Settings::new(&[], 3, WORK, 1);
-    let takeover = |_| pending();
-    let end = sleep(WORK);
-
-    let play = Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end);
-    let (played, ()) = tokio::join!(play, async {
-        sleep(Duration::from_millis(500)).await;
-        environment.seen.lock().unwrap().recovery = WORK;
-    });
-    assert_eq!(played.receipts.len(), 1, "the cluster never recovers from the first round");
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_exploring_run_measures_several_failovers_only_if_they_are_quick() {
-    for (failover_ms, expected) in [(100, 5), (2000, 1)] {
-        let environment = FakeEnvironment::new(3);
-        let settings = Settings::new(&["partition"], 3, Duration::from_secs(60), 1);
-        let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
-        let playback = Playback { is_scaled: true, explores: true, ..Playback::default() };
-        let takeover = |_| async move {
-            sleep(Duration::from_millis(failover_ms)).await;
-            Some(Duration::from_millis(failover_ms))
-        };
-
-        let end = sleep(settings.work);
-        let played =
-            Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
-        let follower_cut =
-            played.receipts.iter().position(|receipt| receipt.target == faults::Target::Follower);
-        assert_eq!(
-            follower_cut,
-            Some(expected),
-            "the cut of a follower comes after the measuring rounds"
-        );
-    }
 }

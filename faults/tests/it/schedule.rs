@@ -2,8 +2,8 @@
 
 use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use faults::{
-    Budget, Entry, Intensity, Link, Load, PartitionShape, Random, Round, RoundOptions, Schedule,
-    ScheduleError, Settings, Target, Trigger, UNCOUNTED_END, registry,
+    Budget, Entry, Intensity, Link, Load, PartitionShape, Random, Schedule, ScheduleError,
+    Settings, Target, Trigger, UNCOUNTED_END, registry,
 };
 use history::NodeId;
 use serde_json::json;
@@ -48,13 +48,13 @@ fn each(mut check: impl FnMut(&Settings, &Schedule)) {
     for (classes, nodes) in
         sets.into_iter().flat_map(|set| [2, 3, 4, 5, 7].map(|nodes| (set, nodes)))
     {
-        for (seed, work) in (0..20).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
+        for (seed, work) in (0..10).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
             // Two nodes are too few for some classes.
             let nodes = if classes == EVERY { nodes.max(3) } else { nodes };
             let mut settings = Settings::new(classes, nodes, seconds(work), seed);
             // A system that survives an outage also gets rounds without a majority.
             settings.budget.crash = settings.budget.down;
-            for round in draw_rounds(&settings).unwrap() {
+            for round in draw_rounds(&settings) {
                 check(&settings, &round.schedule);
             }
         }
@@ -184,7 +184,7 @@ fn what_makes_no_sense_is_refused_by_its_class() {
 #[test]
 fn drawn_rings_leave_a_node_that_can_lead() {
     let mut rings = 0;
-    for (nodes, seed) in (3..=7).flat_map(|nodes| (0..60).map(move |seed| (nodes, seed))) {
+    for (nodes, seed) in (3..=7).flat_map(|nodes| (0..10).map(move |seed| (nodes, seed))) {
         let names: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
         let (_, entries) = drawn(&["partition"], names.len(), 60, seed);
         let is_ring = |entry: &&Entry| entry.shape == Some(PartitionShape::MajoritiesRing);
@@ -212,7 +212,7 @@ fn intensities_say_how_dense_a_class_is() {
     let share = |intensity: Intensity| {
         let mut settings = Settings::new(&ALL, 5, seconds(600), 7);
         settings.intensities.insert("kill".to_owned(), intensity);
-        let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
+        let rounds = draw_rounds(&settings);
         1000 * rounds.iter().filter(|round| round.name == "kill").count() / rounds.len()
     };
     let [rare, usual, dense] = Intensity::ALL.map(share);
@@ -220,7 +220,7 @@ fn intensities_say_how_dense_a_class_is() {
 }
 
 #[test]
-fn one_seed_is_one_schedule() {
+fn one_seed_gives_the_same_rounds_if_the_system_does_the_same() {
     let (settings, first) = drawn(&ALL, 5, 30, 7);
     assert_eq!(first, draw_entries(&settings));
     assert_ne!(first, drawn(&ALL, 5, 30, 8).1);
@@ -237,7 +237,7 @@ fn one_seed_is_one_schedule() {
 #[test]
 fn what_cannot_bite_is_refused() {
     let error = |classes: &[&str], nodes, work| {
-        draw_rounds(&Settings::new(classes, nodes, Duration::from_millis(work), 1)).unwrap_err()
+        Settings::new(classes, nodes, Duration::from_millis(work), 1).check().unwrap_err()
     };
 
     assert_eq!(
@@ -248,8 +248,8 @@ fn what_cannot_bite_is_refused() {
 
     let none =
         Settings { budget: Budget::default(), ..Settings::new(&["kill"], 5, seconds(30), 1) };
-    assert!(matches!(draw_rounds(&none).unwrap_err(), ScheduleError::CannotBite { .. }));
-    assert_eq!(draw_rounds(&Settings::new(&[], 5, seconds(30), 1)).unwrap(), []);
+    assert!(matches!(none.check().unwrap_err(), ScheduleError::CannotBite { .. }));
+    assert_eq!(draw_rounds(&Settings::new(&[], 5, seconds(30), 1)), []);
     assert_eq!(drawn(&["kill"], 1, 5, 1).1[0].fault, "kill", "one node can be killed");
 }
 

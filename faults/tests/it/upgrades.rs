@@ -3,7 +3,7 @@
 use crate::processes::FakeProcesses;
 use faults::{
     BoxFuture, Entry, Environment, EnvironmentError, Nemesis, ObservedProcess, ObservedVersion,
-    Playback, Receipt, Round, RoundOptions, Schedule, Settings, Upgrades,
+    Playback, Receipt, Schedule, Settings, Upgrades,
 };
 use history::NodeId;
 use serde_json::json;
@@ -14,7 +14,6 @@ use std::time::Duration;
 
 #[derive(Default)]
 pub(crate) struct FakeVariants {
-    pub(crate) steps: Vec<Entry>,
     is_upgraded: Mutex<BTreeMap<NodeId, bool>>,
     /// Whether upgraded nodes go on reporting the old version.
     is_stuck: bool,
@@ -84,19 +83,14 @@ async fn a_node_that_reports_its_old_version_was_not_upgraded() {
 
 #[tokio::test(start_paused = true)]
 async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
-    let settings = Settings::new(&["slow"], 3, Duration::from_secs(30), 1);
-    for rounds in [Round::draw(&settings, &RoundOptions::default()).unwrap(), Vec::new()] {
-        let mut environment = FakeProcesses::new(3, true);
-        environment.variants.steps = [5, 10, 15].map(|id| step(id, "one", false)).into();
-        let played = Nemesis::play_drawn(
-            &rounds,
-            &settings,
-            Playback::default(),
-            &environment,
-            |_| pending(),
-            pending(),
-        )
-        .await;
+    for classes in [&["slow"][..], &[]] {
+        let settings = Settings::new(classes, 3, Duration::from_secs(30), 1);
+        let environment = FakeProcesses::new(3, true);
+        let timed = [5, 10, 15].map(|id| step(id, "one", false)).into();
+        let playback = Playback { timed, ..crate::entries::known_timers() };
+        let played =
+            Nemesis::play_rounds(&settings, &playback, &environment, |_| pending(), pending())
+                .await;
 
         let (steps, others): (Vec<_>, Vec<_>) =
             played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");
@@ -106,6 +100,6 @@ async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
             [1, 2, 3]
         );
         let is_between = |receipt: &&Receipt| (steps[0].id..steps[1].id).contains(&receipt.id);
-        assert_eq!(others.iter().any(is_between), !rounds.is_empty());
+        assert_eq!(others.iter().any(is_between), !classes.is_empty());
     }
 }

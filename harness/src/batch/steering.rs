@@ -3,7 +3,6 @@
 //! Every second run leaves out the classes that the failures so far, and the listed ones, most likely need. That is only
 //! a guess, so at least half of the classes always stay.
 
-use faults::Fault;
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use records::RunFolder;
@@ -43,7 +42,7 @@ impl Steering {
 
     fn of_classes<'a>(drawn: Option<String>, classes: impl Iterator<Item = &'a str>) -> Self {
         // `--upgrade-to` asks for upgrades, whatever `--faults` says.
-        let classes = classes.filter(|class| *class != faults::Upgrade.name());
+        let classes = classes.filter(|class| *class != faults::class_name::UPGRADE);
         Self { drawn, suspicions: classes.map(|class| (class.to_owned(), 0)).collect() }
     }
 
@@ -80,7 +79,7 @@ impl Steering {
 pub(crate) fn suspect_classes(folder: &RunFolder, failure: &Finding) -> Vec<String> {
     // The simulated power loss has no receipt. A run without this class tries no crash states.
     if failure.is_of_crash_state() {
-        return vec![faults::PowerLoss.name().to_owned()];
+        return vec![faults::class_name::POWER_LOSS.to_owned()];
     }
     let (receipts, _) = judging::read_cluster_events(folder);
     let receipt = |id: &u64| receipts.iter().find(|receipt| receipt.id == *id);

@@ -69,8 +69,8 @@ pub(crate) fn gentler_plan(
     let Some(rate) = lower_rate(plan) else { return Ok(None) };
     let mut gentler = plan.clone();
     gentler.rate_per_second = rate;
-    gentler.pacing.keeps_rate = true;
-    gentler.pacing.has_lower_rate = true;
+    gentler.load.keeps_rate = true;
+    gentler.load.has_lower_rate = true;
     Ok(Some(gentler))
 }
 
@@ -88,7 +88,7 @@ fn was_overloaded(run: &RunFolder) -> bool {
 pub(crate) fn allow_lower_rate(plan: &mut Plan, options: &mut Options) {
     // The default rate was chosen for the systems whose timing the harness sets.
     options.may_lower_rate = !plan.system().profile().nodes.takes_settings;
-    plan.pacing.watches_rate = options.may_lower_rate;
+    plan.load.watches_rate = options.may_lower_rate;
 }
 
 /// Prepares the plan of a replay, so that it does what its `original` did.
@@ -97,7 +97,7 @@ pub(crate) fn repeat(original: &RunFolder, plan: &mut PlanRecord, options: &mut 
     let overloaded_at = was_overloaded(original).then_some(plan.rate_per_second);
     if let Some(rate) = migrate::first_rate(original).or(overloaded_at) {
         plan.rate_per_second = rate;
-        plan.pacing.watches_rate = true;
+        plan.load.watches_rate = true;
         options.may_lower_rate = true;
     }
 }

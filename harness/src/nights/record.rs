@@ -120,7 +120,7 @@ impl RunRecord {
         // The command of a replay has no seed.
         let seed = command.value("seed").map(str::to_owned);
         let seed = seed.or(plan.as_ref().map(|plan| plan.seed.to_string()));
-        let slowed = plan.iter().filter(|plan| plan.pacing.has_lower_rate);
+        let slowed = plan.iter().filter(|plan| plan.load.has_lower_rate);
 
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = Vec::from_iter(
@@ -157,7 +157,7 @@ impl RunRecord {
             headline: explanation::headline(document),
             faults: None,
             lowered_rates: slowed.map(|plan| plan.rate_per_second).collect(),
-            has_slower_timers: plan.as_ref().is_some_and(|plan| plan.pacing.has_slower_timers),
+            has_slower_timers: plan.as_ref().is_some_and(|plan| plan.has_slower_timers),
             failures: recorded_failures(found, document, workload, &receipts),
             logged: BTreeMap::new(),
             doubts,

@@ -5,7 +5,6 @@
 use super::counts::{has_passed, sought};
 use super::groups::{FailureGroup, Occurrence, one_per_run};
 use super::plan::subject;
-use faults::{Fault, PowerLoss};
 use reader::output::terminal::status::count;
 use std::collections::BTreeSet;
 
@@ -74,7 +73,7 @@ pub(super) fn combination(group: &FailureGroup<'_>) -> Option<String> {
 /// Returns the classes that came before the failure. The power loss of a crash state is not among a run's faults.
 fn earlier_classes(seen: &Occurrence<'_>) -> BTreeSet<String> {
     if seen.failure.is_of_crash_state() {
-        return [PowerLoss.name().to_owned()].into();
+        return [faults::class_name::POWER_LOSS.to_owned()].into();
     }
     seen.failure.faults_before.clone()
 }

@@ -54,15 +54,13 @@ pub(super) fn recorded_plan(
         exact::check_system(&plan.system, !plan.hosts.is_empty())?;
     }
 
-    // Strikes, the faults aimed at moments, are recorded in the log of moments.
-    if plan.pacing.strikes_moments && !args.exact.is_repetition() {
-        let log = moments::read(&folder)?.unwrap_or_default();
-        plan.strikes = log.strikes;
-        plan.strike_sources = log.sources;
+    // An exact repetition draws the same rounds again.
+    if plan.draws_rounds() && !args.exact.is_repetition() {
+        plan.replayed = moments::read(&folder)?.unwrap_or_default().rounds;
     }
     let run_time = plan.time;
-    for round in &mut plan.strikes {
-        for entry in &mut round.entries {
+    for round in &mut plan.replayed {
+        for entry in &mut round.schedule.entries {
             entry.limit_wait(run_time);
         }
     }

@@ -103,7 +103,7 @@ fn execute_attempts(
 }
 
 fn announce_restart(plan: &Plan, args: &RunArgs) {
-    let change = match plan.pacing.has_lower_rate {
+    let change = match plan.load.has_lower_rate {
         true => format!("{} operations a second, as the system is slow", plan.rate_per_second),
         false => "slower timers, as the machine is busy".to_owned(),
     };

@@ -295,9 +295,12 @@ impl Candidate {
         self.faults.iter().map(|entry| entry.fault.clone()).collect()
     }
 
-    /// Returns a run like the plan's stretches without faults, if it has any.
+    /// Returns a run without changes of the load, under the contention that some rounds of the plan may have had.
     pub(super) fn stretch(&self, plan: &Plan) -> Option<Self> {
-        let load = plan.playback().heavy_load(LoadMix::Contention)?;
+        let load = LoadChange::heavy(LoadMix::Contention, plan.playback().load?);
+        if load == LoadChange::default() {
+            return None;
+        }
         let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
         let rate = self.rate * u32::from(load.speedup.get());
         let keys = self.keys.min(most).max(self.least_keys);
@@ -391,12 +394,11 @@ impl Candidate {
     /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
     fn plainer_loads(&self) -> Vec<Variant> {
         type Removal = fn(&mut LoadChange);
-        let removals: [(&str, Removal); 6] = [
+        let removals: [(&str, Removal); 5] = [
             ("with a steady load", |load| *load = LoadChange::default()),
             ("without large values", |load| load.value_bytes = None),
             ("without cold keys", |load| load.cold_keys = None),
             ("with the usual mix of operations", |load| load.weights = None),
-            ("with the usual form of requests", |load| load.varies_spelling = false),
             ("without idle times", |load| load.rest_ms = None),
         ];
         let mut variants = Vec::new();

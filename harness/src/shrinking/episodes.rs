@@ -25,7 +25,7 @@ pub(super) fn schedules(
     suspects: &[u64],
     observations: &[Observation],
 ) -> Vec<Vec<Entry>> {
-    let has_rounds = !plan.rounds.is_empty();
+    let has_rounds = plan.has_rounds();
     let position = |id: &u64| receipts.iter().position(|receipt| receipt.id == *id);
     let suspects = Vec::from_iter(suspects.iter().filter_map(position));
     let ranges = ranges(&starts(receipts, has_rounds), &suspects, receipts.len());
@@ -116,7 +116,7 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
 fn pinned_entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
     let mut entries = entries(plan, receipts, observations);
     for (entry, receipt) in entries.iter_mut().zip(receipts) {
-        let keeps_same_as = plan.pacing.explores && entry.same_as.is_some();
+        let keeps_same_as = plan.draws_rounds() && entry.same_as.is_some();
         if let [node] = receipt.nodes[..]
             && !keeps_same_as
         {
@@ -129,7 +129,7 @@ fn pinned_entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation
 
 /// Returns the entry of the plan that led to `receipt`. With rounds, it may be an equal entry of another round.
 fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
-    let has_rounds = !plan.rounds.is_empty();
+    let has_rounds = plan.has_rounds();
     let similar = plan.schedules().flat_map(|schedule| &schedule.entries).filter(|entry| {
         entry.fault == receipt.fault
             && Some(entry.trigger) == receipt.planned
@@ -157,9 +157,9 @@ fn replayed_entry(
     let earlier_faults = &receipts[..position];
     let target = replayed_target(plan, receipt, observations);
 
-    // The rounds that a run has chosen itself name their nodes, and have no `same_as`.
+    // Drawn faults may have met on one node by chance.
     let is_nested =
-        plan.pacing.explores && earlier_faults.iter().any(|earlier| encloses(earlier, receipt));
+        plan.draws_rounds() && earlier_faults.iter().any(|earlier| encloses(earlier, receipt));
     let reuses_nodes = is_nested
         || matches!(target, Target::Follower | Target::Followers)
         || receipt.aim().is_some()
@@ -253,7 +253,7 @@ fn replayed_trigger(
 
 /// Adds what a written schedule must state, and an exploring run does by itself.
 fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
-    if plan.pacing.tests_first_start {
+    if plan.tests_first_start {
         for loss in entries.iter_mut().filter(|entry| entry.fault == class_name::POWER_LOSS) {
             faults::PowerLoss::include_first_start(&mut loss.how);
         }
@@ -344,15 +344,13 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
         (Some(from), Some(to)) => Some(between(from, to)),
         _ => None,
     };
-    let is_recorded =
-        planned.is_some_and(|entry| plan.strikes.iter().any(|round| round.entries.contains(entry)));
+    let is_recorded = planned.is_some_and(|entry| {
+        plan.replayed.iter().any(|round| round.schedule.entries.contains(entry))
+    });
     let planned = planned.map(|entry| entry.duration);
     // A drawn round may have been scaled, or `planned` may be a similar entry of another one.
-    let duration = if plan.rounds.is_empty() || is_recorded {
-        planned.or(measured)
-    } else {
-        measured.or(planned)
-    };
+    let duration =
+        if !plan.has_rounds() || is_recorded { planned.or(measured) } else { measured.or(planned) };
     let duration = duration.unwrap_or(plan.election).max(Duration::from_millis(1));
     // A restart may take far longer than the failover that the fault waited for.
     match receipt.failover() {

@@ -159,7 +159,7 @@ fn read_run(folder: &RunFolder, typed: Option<&str>) -> Result<FailedRun, Failur
     let mut plan = Plan::from(judging::read_plan(folder)?);
     plan.base_directory = judging::original_directory(folder);
     plan.check()?;
-    plan.strikes = records::moments::read(folder)?.unwrap_or_default().strikes;
+    plan.replayed = records::moments::read(folder)?.unwrap_or_default().rounds;
     let schedule = match wanted == failures[0] {
         true => folder.shrunk_schedule(),
         false => folder.shrunk_schedule_of(&wanted.id()),

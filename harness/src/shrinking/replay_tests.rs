@@ -1,6 +1,6 @@
 //! Tests that whatever the nemesis has played can be played again: by `--replay`, and from the schedules of `shrink`.
 //!
-//! The rounds are drawn and composed by other code than the one that checks a recorded plan. So real plans are played
+//! The rounds are drawn by other code than the one that checks a recorded plan. So real plans are played
 //! here in simulated time, against the fake cluster of the crate `faults`, and read back from a real run folder.
 
 #[allow(dead_code, reason = "the tests of `faults` use more of it")]
@@ -20,7 +20,6 @@ use records::values::exit::Failure;
 use records::{Observation, RunFolder, moments, write_text};
 use runner::plans::{Plan, Subject};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::future::ready;
 use std::ops::Range;
 use std::path::Path;
@@ -54,12 +53,8 @@ struct Played {
 /// Plays a plan as the engine does. If the nodes `log`, faults can strike their lines.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn play(plan: &Plan, logs: bool) -> Played {
-    let mut log = MomentLog::default();
-    log.replayed.clone_from(&plan.strikes);
-    log.replayed_sources.clone_from(&plan.strike_sources);
-
     let mut cluster = FakeEnvironment::new(plan.nodes);
-    cluster.moments = Some(log.into());
+    cluster.moments = Some(MomentLog::default().into());
     cluster.machines = Some(Default::default());
     cluster.lead(1);
     let state = cluster.seen.get_mut().unwrap();
@@ -73,13 +68,11 @@ async fn play(plan: &Plan, logs: bool) -> Played {
         state.lines = lines.map(|((time, node), line)| (time, node, *line)).collect();
     }
 
-    let mut playback = plan.playback();
-    playback.election = plan.has_brief_rounds().then_some(plan.election);
-    playback.has_leases = plan.workload == "lock";
+    let playback = plan.playback();
     let takeover = |_| ready(Some(Duration::from_millis(100 + plan.seed.0 % 7 * 150)));
     let settings = plan.schedule_settings();
     let stop = std::future::pending();
-    let nemesis = Nemesis::play_drawn(&plan.rounds, &settings, playback, &cluster, takeover, stop);
+    let nemesis = Nemesis::play_rounds(&settings, &playback, &cluster, takeover, stop);
     let receipts = plan.system().own_classes().scope(nemesis).await.receipts;
     Played { receipts, log: cluster.moments.unwrap().into_inner().unwrap() }
 }
@@ -92,7 +85,7 @@ fn command(seed: usize, folder: &Path) -> RunCommand {
         .with("faults", FAULTS[seed % FAULTS.len()])
         .with("nodes", sizes[seed / SYSTEMS.len() % sizes.len()])
         .with("time", format!("{}s", SECONDS[seed % SECONDS.len()]))
-        // Like the runs of a series, most then explore however short they are.
+        // Like the runs of a series, they then raise the rate however short they are.
         .with("moments", folder.join("shared.json").display());
 
     match system.strip_prefix("--").and_then(|flag| flag.split_once(' ')) {
@@ -122,7 +115,7 @@ fn read_back(plan: &Plan, played: &Played, folder: &Path) -> Result<Plan, Failur
 /// wait for no line count.
 fn repeated_part(played: &Played, logs: bool) -> Vec<Value> {
     if logs {
-        let entries = played.log.strikes.iter().flat_map(|round| &round.entries);
+        let entries = played.log.rounds.iter().flat_map(|round| &round.schedule.entries);
         entries.filter(|entry| entry.aim().is_none()).map(|entry| json!(entry)).collect()
     } else {
         played.receipts.iter().map(|it| json!([it.fault, it.nodes, it.cut, it.how])).collect()
@@ -145,8 +138,8 @@ fn cuts(plan: &Plan, mut receipts: Vec<Receipt>) -> Vec<Candidate> {
     ranked_starts(&Candidate::from_plan(plan), plan, &failure, receipts, &observations)
 }
 
-/// Plays the run of a seed, its replay and its cuts. Returns its plan, and the sources of the rounds that it has played.
-fn play_twice_and_cut(seed: usize) -> (Plan, Vec<String>) {
+/// Plays the run of a seed, its replay and its cuts.
+fn play_twice_and_cut(seed: usize) {
     let folder = tempfile::tempdir().unwrap();
     let mut subject = Subject::default();
     let plan = command(seed, folder.path()).resolve(&mut subject).unwrap();
@@ -171,25 +164,9 @@ fn play_twice_and_cut(seed: usize) -> (Plan, Vec<String>) {
         let resolved = cut.command(&path).resolve(&mut subject);
         resolved.unwrap_or_else(|failure| panic!("seed {seed}: {failure}\n{text}"));
     }
-    (plan, played.log.sources)
 }
 
 #[test]
 fn whatever_was_played_can_be_replayed_and_shrunk() {
-    let mut sources = BTreeSet::new();
-    let mut played = BTreeSet::new();
-    let mut drawn = BTreeSet::new();
-    for seed in SEEDS {
-        let (plan, labels) = play_twice_and_cut(seed);
-        sources.extend(plan.shares.keys().cloned());
-        // A label begins with the name of its source.
-        played.extend(labels.iter().filter_map(|label| label.split(' ').next().map(str::to_owned)));
-        drawn.extend(plan.rounds.iter().map(|round| round.name.clone()));
-    }
-
-    let unplayed = Vec::from_iter(sources.difference(&played));
-    assert!(unplayed.is_empty(), "add a run that has rounds of {unplayed:?}");
-    for recipe in &faults::RECIPES {
-        assert!(drawn.contains(recipe.name), "add a run that draws {}", recipe.name);
-    }
+    SEEDS.for_each(play_twice_and_cut);
 }

@@ -255,9 +255,6 @@ fn load(load: faults::LoadChange) -> String {
     let value_bytes = load.value_bytes.filter(|bytes| *bytes > 0);
     parts.extend(value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
     parts.extend(load.cold_keys.map(|keys| format!("beside {keys} cold keys")));
-    parts.extend(
-        load.varies_spelling.then(|| "also in equivalent forms of the requests".to_owned()),
-    );
     parts.join(", ")
 }
 

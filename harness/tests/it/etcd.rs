@@ -75,27 +75,6 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
 }
 
 #[test]
-fn other_spellings_mean_the_same_to_etcd() {
-    if !has_program("etcd") {
-        return;
-    }
-    let place = Place::new();
-    let how = "how = { repeats = true, load.varies_spelling = true }";
-    place
-        .file("spelled.toml", format!("[[entry]]\nat = '0s'\nfault = 'backup'\nfor = '2s'\n{how}"));
-    place.valid(
-        "run --system etcd --nodes 1 --heartbeat 20ms --election 100ms --schedule spelled.toml \
-         --min-time 3s --clients 4 --timeout 20s --seed 1 -- --log-level=debug",
-    );
-
-    let has_failure_branch = place.read("results/latest/nodes/n1/log").contains("result:LESS");
-    assert!(has_failure_branch);
-    assert_eq!(find_check(&place.latest("verdict.json"), "revisions")["verdict"], "valid");
-    let history = place.read("results/latest/history.jsonl");
-    assert!(!history.contains("other-error") && !history.contains("malformed"));
-}
-
-#[test]
 fn watches_are_decided_although_etcd_compacts_its_history() {
     if !has_program("etcd") {
         return;

@@ -45,10 +45,10 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         .values()
         .any(|moment| moment["struck"] != serde_json::json!({}));
 
-    let count = |file: &Value| file["strikes"].as_array().map_or(0, Vec::len);
+    let count = |rounds: &Value| rounds.as_array().map_or(0, Vec::len);
     // A power loss may tear a record before any strike, or while a recorded strike waits for its moment.
-    assert!(!has_struck || (is_remembered && count(&found) > 0), "{found}\n{shared}");
-    assert_eq!(count(&place.latest("plan.json")), count(&found), "{found}");
+    assert!(!has_struck || (is_remembered && count(&found["rounds"]) > 0), "{found}\n{shared}");
+    assert_eq!(count(&place.latest("plan.json")["replayed"]), count(&found["rounds"]), "{found}");
 }
 
 #[test]

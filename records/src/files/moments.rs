@@ -1,17 +1,18 @@
 //! The files of moments: `moments.json` of a run, and the file of `--moments`, which carries them from run to run.
 
 use crate::{ResultsError, RunFolder, write_json};
-use faults::{Catalog, MomentLog, PlayMemory};
-use serde::de::DeserializeOwned;
+use faults::migrate::FirstMomentLog;
+use faults::{Catalog, MomentLog};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The version of both formats.
-const FORMAT: u32 = 1;
+const RUN_FORMAT: u32 = 2;
+const SHARED_FORMAT: u32 = 1;
 const NAME: &str = "moments.json";
 /// The largest file that is read.
 const SIZE_LIMIT_BYTES: u64 = 128 << 20;
@@ -32,22 +33,16 @@ struct Versioned<T> {
 #[serde(default)]
 struct Shared {
     systems: BTreeMap<String, Catalog>,
-    memories: BTreeMap<String, PlayMemory>,
     /// The systems, the one that was tested last first. A file of 0.6 or earlier lists none.
     recent: Vec<String>,
-    /// The memories as 0.6 wrote them.
-    #[serde(skip_serializing)]
-    played: BTreeMap<String, Vec<String>>,
 }
 
 impl Shared {
     /// Returns an empty value if there is no such file.
     fn read(path: &Path) -> Result<Self, ResultsError> {
-        let mut shared = read_file::<Self>(path)?.unwrap_or_default();
-        for (system, names) in std::mem::take(&mut shared.played) {
-            let memory = shared.memories.entry(system).or_default();
-            names.into_iter().for_each(|name| memory.remember(name));
-        }
+        let convert =
+            |version, content| (version == SHARED_FORMAT).then(|| Self::deserialize(content));
+        let mut shared = read_file(path, convert)?.unwrap_or_default();
         let unlisted = shared.systems.keys().filter(|system| !shared.recent.contains(system));
         let unlisted = Vec::from_iter(unlisted.cloned());
         shared.recent.extend(unlisted);
@@ -55,40 +50,38 @@ impl Shared {
     }
 
     /// Returns what is known about a system, and notes that it was tested last.
-    fn touch(&mut self, system: &str) -> (&mut Catalog, &mut PlayMemory) {
+    fn touch(&mut self, system: &str) -> &mut Catalog {
         self.recent.retain(|other| other != system);
         self.recent.insert(0, system.to_owned());
-        (
-            self.systems.entry(system.to_owned()).or_default(),
-            self.memories.entry(system.to_owned()).or_default(),
-        )
+        self.systems.entry(system.to_owned()).or_default()
     }
 
     /// Keeps the latest systems that fit into `limit_bytes`.
     fn trim(&mut self, limit_bytes: usize) {
         let mut bytes = 0;
         self.recent.retain(|system| {
-            let known = (system, self.systems.get(system), self.memories.get(system));
+            let known = (system, self.systems.get(system));
             bytes += serde_json::to_vec(&known).map_or(0, |text| text.len());
             bytes <= limit_bytes
         });
         self.systems.retain(|system, _| self.recent.contains(system));
-        self.memories.retain(|system, _| self.recent.contains(system));
     }
 }
 
-/// Returns `None` if there is no such file.
-fn read_file<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ResultsError> {
+/// Returns `None` if there is no such file. `convert` reads the content of each version that it knows.
+fn read_file<T>(
+    path: &Path,
+    convert: impl Fn(u32, Value) -> Option<serde_json::Result<T>>,
+) -> Result<Option<T>, ResultsError> {
     let parse = |file: File| {
         if file.metadata()?.len() > SIZE_LIMIT_BYTES {
             let limit_mib = SIZE_LIMIT_BYTES >> 20;
             return Err(io::Error::other(format!("it is larger than {limit_mib} MiB")));
         }
         let reader = io::BufReader::new(file.take(SIZE_LIMIT_BYTES));
-        match serde_json::from_reader(reader)? {
-            Versioned { moments: FORMAT, content } => Ok(Some(content)),
-            Versioned { moments, .. } => Err(io::Error::other(format!("unknown format {moments}"))),
-        }
+        let Versioned { moments, content } = serde_json::from_reader(reader)?;
+        let unknown = || io::Error::other(format!("unknown format {moments}"));
+        Ok(Some(convert(moments, content).ok_or_else(unknown)??))
     };
     match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -96,13 +89,17 @@ fn read_file<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ResultsError
     }
 }
 
-/// Returns the moments of a run, or `None` if it watched none.
+/// Returns the moments and the rounds of a run, or `None` if it has neither.
 pub fn read(folder: &RunFolder) -> Result<Option<MomentLog>, ResultsError> {
-    Ok(read_file(&folder.root().join(NAME))?.map(faults::migrate::moment_log))
+    read_file(&folder.root().join(NAME), |version, content| match version {
+        1 => Some(FirstMomentLog::deserialize(content).map(MomentLog::from)),
+        RUN_FORMAT => Some(MomentLog::deserialize(content)),
+        _ => None,
+    })
 }
 
 pub fn write(folder: &RunFolder, log: &MomentLog) -> Result<(), ResultsError> {
-    write_json(&folder.root().join(NAME), &Versioned { moments: FORMAT, content: log })
+    write_json(&folder.root().join(NAME), &Versioned { moments: RUN_FORMAT, content: log })
 }
 
 /// Returns the shared file of the series and nights in a folder of results.
@@ -110,25 +107,18 @@ pub fn usual_shared_file(results: &Path) -> PathBuf {
     results.join(NAME)
 }
 
-/// Returns the moments that earlier runs have learned about a system, and the themes that they have played.
-pub fn read_shared(path: &Path, system: &str) -> Result<(Catalog, PlayMemory), ResultsError> {
-    let mut shared = Shared::read(path)?;
-    Ok((
-        shared.systems.remove(system).unwrap_or_default(),
-        shared.memories.remove(system).unwrap_or_default(),
-    ))
+/// Returns the moments that earlier runs have learned about a system.
+pub fn read_shared(path: &Path, system: &str) -> Result<Catalog, ResultsError> {
+    Ok(Shared::read(path)?.systems.remove(system).unwrap_or_default())
 }
 
 /// Changes what the shared file holds about a system.
 pub fn update_shared(
     path: &Path,
     system: &str,
-    change: impl FnOnce(&mut Catalog, &mut PlayMemory),
+    change: impl FnOnce(&mut Catalog),
 ) -> Result<(), ResultsError> {
-    update(path, |shared| {
-        let (catalog, memory) = shared.touch(system);
-        change(catalog, memory);
-    })
+    update(path, |shared| change(shared.touch(system)))
 }
 
 /// Adds the shared file of a shard to the one at `path`. Shards may have begun with copies of one file, so the larger of
@@ -141,13 +131,10 @@ pub fn merge_shared(path: &Path, of_shard: &Path) -> Result<(), ResultsError> {
     update(path, |shared| {
         // `touch` moves a system to the front, so the reverse order keeps the shard's order.
         for system in other.recent.iter().rev() {
-            let (catalog, memory) = shared.touch(system);
+            let catalog = shared.touch(system);
             if let Some(counts) = other.systems.get(system) {
                 // Adding only what the shard has beyond the catalog leaves the larger count.
                 catalog.add_difference(&catalog.clone(), counts);
-            }
-            if let Some(played) = other.memories.get(system) {
-                memory.merge(played);
             }
         }
     })
@@ -168,7 +155,7 @@ fn update(path: &Path, change: impl FnOnce(&mut Shared)) -> Result<(), ResultsEr
     let mut content = Shared::read(path)?;
     change(&mut content);
     content.trim(SHARED_LIMIT_BYTES);
-    write_json(path, &Versioned { moments: FORMAT, content })
+    write_json(path, &Versioned { moments: SHARED_FORMAT, content })
 }
 
 #[cfg(test)]
@@ -181,34 +168,29 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_keeps_the_larger_counts_and_the_themes_of_an_earlier_release() {
+    fn a_merge_keeps_the_larger_counts_also_of_an_earlier_release() {
         let folder = tempfile::tempdir().unwrap();
         let [merged, shard] = ["merged", "shard"].map(|name| folder.path().join(name));
         let old = json!({"moments": 1, "systems": {"a": seen(9)}, "played": {"a": ["kill"]}});
         write_json(&shard, &old).unwrap();
-        update_shared(&merged, "a", |catalog, memory| {
-            *catalog = seen(5);
-            memory.remember("pause".to_owned());
-        })
-        .unwrap();
+        update_shared(&merged, "a", |catalog| *catalog = seen(5)).unwrap();
 
         // Merging twice must give the same result as merging once.
         for _ in 0..2 {
             merge_shared(&merged, &shard).unwrap();
         }
 
-        let (catalog, memory) = read_shared(&merged, "a").unwrap();
+        let catalog = read_shared(&merged, "a").unwrap();
         assert_eq!(catalog, seen(9), "the larger count wins, and counts are not added");
-        assert!(memory.contains("kill") && memory.contains("pause"));
     }
 
     #[test]
     fn a_full_file_drops_the_systems_that_were_not_tested_lately() {
         let mut shared = Shared::default();
         for system in ["a", "b", "c", "a"] {
-            *shared.touch(system).0 = seen(1);
+            *shared.touch(system) = seen(1);
         }
-        shared.trim(300);
+        shared.trim(200);
         assert_eq!(
             Vec::from_iter(shared.systems.keys()),
             ["a", "c"],

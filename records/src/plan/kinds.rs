@@ -37,7 +37,8 @@ impl PlanRecord {
         let kinds = Vec::from_iter(self.kinds.iter().map(|plan| plan.kind.clone()));
         let is_hit = |kind: &&NodeKind| {
             let mut entries = self.schedules().flat_map(|schedule| &schedule.entries);
-            entries.any(|entry| NodeKind::of(entry, &kinds) == Some(kind))
+            self.hit_kinds.contains(&kind.name)
+                || entries.any(|entry| NodeKind::of(entry, &kinds) == Some(kind))
         };
         self.kinds.iter().map(|plan| &plan.kind).find(is_hit).or_else(|| self.main_kind())
     }

@@ -3,7 +3,8 @@
 //! All defaults, options and random choices in a plan are resolved. A plan holds no port, process id or clock
 //! reading, and no path except those on the command line. The same seed and command line therefore give the same
 //! `plan.json`, byte for byte, on every machine, and `harness run --replay RUN` repeats it. The exceptions are
-//! distant hosts and a busy machine, which make the timeouts longer. A plan fixes what is done, not how the operating system interleaves it.
+//! distant hosts and a busy machine, which make the timeouts longer. A plan fixes the classes of faults, but
+//! the nemesis draws the rounds while the run goes on.
 //!
 //! A plan only names its system. `built_in` has the few facts by which the runs of built-in systems are judged.
 //!
@@ -14,6 +15,7 @@ pub mod built_in;
 mod containers;
 mod isolation;
 mod kinds;
+mod load;
 pub mod model;
 mod omission;
 mod pacing;
@@ -23,6 +25,7 @@ pub mod workload;
 pub use containers::{ImageRecord, ProjectRecord};
 pub use isolation::Isolation;
 pub use kinds::{KindProfile, Ports};
+pub use load::LoadPlan;
 pub use omission::{Omission, OmissionCause};
 pub use pacing::Pacing;
 pub use upgrade::{NodeVariant, UpgradePlan};
@@ -30,7 +33,7 @@ pub use workload::{OwnWorkload, PROGRAMS, Programs};
 
 use crate::values::duration::as_text;
 use crate::values::seed::Seed;
-use faults::{Aim, Capability, Entry, Moment};
+use faults::{Aim, Capability, Entry, Moment, Round, class_name};
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -38,9 +41,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 use workloads::Workload;
 
+/// A shorter run needs its time for the classes of its faults.
+const SEARCHING_TIME: Duration = Duration::from_secs(20);
+
 /// The plan of one run; `plan.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of `plan.json`")]
 pub struct PlanRecord {
     /// The format version.
     pub plan: u32,
@@ -171,24 +178,31 @@ pub struct PlanRecord {
     /// left out only for this seed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omission>,
-    /// The faults with their times and targets.
+    /// The kinds of node that drawn faults hit. Empty if all nodes are alike.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hit_kinds: Vec<String>,
+    /// Whether the user has named these kinds, so that even a crash of all nodes spares the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spares_kinds: bool,
+    /// The faults of a schedule that is played once, with their times and targets.
     pub schedule: faults::Schedule,
-    /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.
+    /// The rounds of a schedule that repeats, or those that an earlier release drew before the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub rounds: Vec<faults::Round>,
-    /// The strikes of the run that this one replays. A run without them chooses its own.
+    pub rounds: Vec<Round>,
+    /// The rounds of the run that this one replays. They come before all others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub strikes: Vec<faults::Schedule>,
-    /// The source of each of these strikes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub strike_sources: Vec<String>,
-    /// The share of the time for each source of rounds. Zero switches a source off, and one that is not listed has its
-    /// usual share.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub shares: BTreeMap<String, u32>,
+    pub replayed: Vec<Round>,
     /// How the rounds are fitted to the system while they are played.
     #[serde(default, skip_serializing_if = "Pacing::is_default")]
     pub pacing: Pacing,
+    #[serde(default)]
+    pub load: LoadPlan,
+    /// Whether a power loss may take what the servers of a system file left unsynced in their first start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tests_first_start: bool,
+    /// Whether the run has the system's default timers, because the machine was too busy for those of fast rounds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_slower_timers: bool,
     /// The base directory for the plan's relative paths, if it is not the working directory. Not part of `plan.json`.
     #[serde(skip)]
     pub base_directory: Option<PathBuf>,
@@ -199,7 +213,7 @@ pub struct PlanRecord {
 
 impl PlanRecord {
     /// The format version that this version of the harness writes.
-    pub const FORMAT: u32 = 3;
+    pub const FORMAT: u32 = 4;
     /// The oldest format version that can be replayed. Fields added since then have defaults that preserve the old
     /// behaviour.
     pub const OLDEST_REPLAYABLE_VERSION: u32 = 2;
@@ -239,10 +253,48 @@ impl PlanRecord {
         self.needs(Capability::Clock)
     }
 
-    /// Returns whether a fault of the schedule needs this capability.
+    /// Returns whether a fault of the run needs this capability.
     pub fn needs(&self, capability: Capability) -> bool {
-        let mut classes = self.schedules().flat_map(faults::Schedule::classes);
-        classes.any(|class| faults::registry::needs(class, capability))
+        self.classes().any(|class| faults::registry::needs(class, capability))
+    }
+
+    /// Returns the classes that the run draws or has in a schedule. A class may come several times.
+    pub fn classes(&self) -> impl Iterator<Item = &str> {
+        self.drawn_classes().chain(self.schedules().flat_map(faults::Schedule::classes))
+    }
+
+    /// Returns the classes from which the nemesis draws rounds. There are none if the user has written the faults.
+    pub fn drawn_classes(&self) -> impl Iterator<Item = &str> {
+        let is_played_once = !self.schedule.entries.is_empty() && self.timed_faults().is_empty();
+        let is_written =
+            is_played_once || self.rounds.iter().any(|round| round.name == Round::WRITTEN);
+        // The steps of an upgrade are planned.
+        self.faults
+            .iter()
+            .map(String::as_str)
+            .filter(move |class| !is_written && *class != class_name::UPGRADE)
+    }
+
+    pub fn draws_rounds(&self) -> bool {
+        self.drawn_classes().next().is_some()
+    }
+
+    /// Returns whether the faults come in rounds, drawn or written.
+    pub fn has_rounds(&self) -> bool {
+        self.draws_rounds() || !self.rounds.is_empty()
+    }
+
+    /// Returns whether some rounds change the work of the clients.
+    pub fn varies_load(&self) -> bool {
+        self.draws_rounds() && self.time >= SEARCHING_TIME && self.shards.is_none()
+    }
+
+    /// Returns whether some faults wait for the moments that the run learns. A single node has little else to fear, so
+    /// its power losses always do.
+    pub fn strikes_moments(&self) -> bool {
+        let has = |class| self.drawn_classes().any(|drawn| drawn == class);
+        let can_strike = has(class_name::KILL) || has(class_name::POWER_LOSS);
+        (can_strike && self.varies_load()) || (self.nodes == 1 && has(class_name::POWER_LOSS))
     }
 
     /// Returns whether no new key ever replaces an old one.
@@ -250,16 +302,15 @@ impl PlanRecord {
         self.retire_operations == workloads::Settings::NEVER
     }
 
-    /// Returns the main schedule, followed by the schedule of each round and each replayed strike.
+    /// Returns the main schedule, followed by the schedule of each listed round.
     pub fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
-        std::iter::once(&self.schedule)
-            .chain(self.rounds.iter().map(|round| &round.schedule))
-            .chain(&self.strikes)
+        let rounds = self.rounds.iter().chain(&self.replayed);
+        std::iter::once(&self.schedule).chain(rounds.map(|round| &round.schedule))
     }
 
     /// Returns the entries of the user's schedule that wait for a moment.
     pub fn written_moments(&self) -> Vec<(&Entry, Aim)> {
-        if self.pacing.strikes_moments {
+        if self.draws_rounds() {
             return Vec::new();
         }
         let entries = self.schedules().flat_map(|schedule| &schedule.entries);
@@ -277,20 +328,6 @@ impl PlanRecord {
             format!("{host}: {}", Vec::from_iter(nodes.iter().map(ToString::to_string)).join(" "))
         };
         self.hosts.iter().enumerate().map(describe).collect()
-    }
-
-    /// Returns the settings from which the faults are drawn.
-    pub fn schedule_settings(&self) -> faults::Settings {
-        // With several kinds of nodes, the first kind that faults aim at stands for the cluster.
-        let watched = self.watched_kind();
-        faults::Settings {
-            classes: self.faults.clone(),
-            intensities: self.intensities.clone(),
-            nodes: watched.map_or(self.nodes.into(), |kind| kind.nodes.len()),
-            budget: watched.map_or(self.fault_budget, |kind| kind.budget),
-            work: self.time,
-            seed: self.seed.derive("schedule"),
-        }
     }
 }
 

@@ -6,7 +6,7 @@
 //! | `reference`, `etcd`, `postgres`, `maelstrom` | one built-in system each |
 //! | `standard` | the clients of Redis, HTTP and gRPC |
 //! | `grpc` | the connections of the gRPC clients of `reference` and `etcd` |
-//! | `spelling`, `offer`, `ballast` | how several clients vary their requests |
+//! | `offer`, `ballast` | how several clients vary their requests |
 //! | `targets` | which node a client asks next |
 //!
 //! To add a built-in system, write a folder here and add a line to `registry`. Nothing here starts a node, and only
@@ -30,7 +30,6 @@ pub mod postgres;
 #[cfg(feature = "reference")]
 pub mod reference;
 mod registry;
-pub mod spelling;
 mod standard;
 mod targets;
 

@@ -79,8 +79,6 @@ pub(super) fn find_faults(
     has_fast_rounds: bool,
 ) -> Result<SelectedFaults, Failure> {
     let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
-    let words = text.split(',').filter(|word| word.trim() != Request::USUAL_SPELLING);
-    let text = &Vec::from_iter(words).join(",");
     let kinds = kinds::chosen(request, system, nodes)?;
 
     // A schedule file replaces the default faults, so the system need not allow them.
@@ -133,7 +131,7 @@ fn all_usable_faults(
     let known = faults::registry::in_scope();
 
     // Upgrades are planned by `--upgrade-to`, and are never drawn.
-    for fault in known.iter().filter(|class| class.name() != faults::Upgrade.name()) {
+    for fault in known.iter().filter(|class| class.name() != faults::class_name::UPGRADE) {
         let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
         if !has_needed_layers {
             continue;

@@ -96,7 +96,7 @@ mod tests {
             let plan = Plan::resolve(&request, Seed(1)).unwrap();
 
             assert_eq!((plan.keys, plan.has_bounded_keys()), (keys, is_bounded), "{words}");
-            assert!(plan.pacing.keeps_keys || !is_bounded, "{words}: cold keys would be added");
+            assert!(plan.load.keeps_keys || !is_bounded, "{words}: cold keys would be added");
             let has_warning = plan.warning.iter().any(|text| text.contains("does not bound"));
             assert_eq!(has_warning, warns, "{words}");
         }

@@ -157,14 +157,6 @@ impl Default for Request {
 }
 
 impl Request {
-    /// The word in `--faults` that makes clients keep the usual spelling of their operations.
-    pub const USUAL_SPELLING: &str = "-spelling";
-
-    pub(super) fn keeps_spelling(&self) -> bool {
-        let mut words = self.faults.iter().flat_map(|faults| faults.split(','));
-        words.any(|word| word.trim() == Self::USUAL_SPELLING)
-    }
-
     /// Returns how long the clients work at least.
     pub fn least_time(&self) -> Duration {
         self.min_time().unwrap_or(self.time)

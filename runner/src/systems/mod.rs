@@ -5,7 +5,7 @@ pub use drivers::postgres;
 #[cfg(feature = "reference")]
 pub use drivers::reference;
 pub use drivers::{all, select};
-pub use drivers::{ballast, built_in, catalog, etcd, load, maelstrom, spelling};
+pub use drivers::{ballast, built_in, catalog, etcd, load, maelstrom};
 pub use systems::*;
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ impl FaultProfile {
     pub fn why_not_survived(&self, class: &str) -> Option<&'static str> {
         let listed = self.not_survived.iter().find(|(name, _)| name == class).map(|(_, why)| *why);
         // A cut file always looks like a torn write.
-        let is_unclaimed = class == faults::Truncate.name() && !self.survives_damage_anywhere;
+        let is_unclaimed = class == faults::class_name::TRUNCATE && !self.survives_damage_anywhere;
         listed
             .or(is_unclaimed
                 .then_some("the system does not claim to survive the loss of synced bytes"))

@@ -45,8 +45,6 @@ pub struct ClientProfile {
     pub is_program: bool,
     /// Whether a system file has chosen the client with `protocol`.
     pub is_standard: bool,
-    /// Whether the clients of a built-in system spell operations in several ways.
-    pub has_spellings: bool,
     /// Whether the system claims to execute a repeated request only once.
     pub detects_repeats: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
@@ -69,7 +67,6 @@ impl Default for ClientProfile {
             has_leases: false,
             is_program: false,
             is_standard: false,
-            has_spellings: false,
             detects_repeats: false,
             described: None,
             set_up: None,

@@ -49,7 +49,6 @@ const CLASS: Class = Class {
     about: "takes backups while clients work, restores each as a new cluster of one node beside the run, and records its \
          keys for the check `restores`; clients never move to the new cluster",
     reproduction_step: "take backups from NODES for TIME, and restore each as a new cluster",
-    is_examination: true,
     can_target_down_node: true,
     ..Class::new(class_name::RESTORE, Capability::Backups)
 };
@@ -59,12 +58,8 @@ impl Fault for Restore {
         &CLASS
     }
 
-    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
-        draft(random.between(Duration::from_millis(400), Duration::from_millis(900)))
-    }
-
     /// A round is short, so it has time for one backup.
-    fn draw_for_round(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
         draft(random.between(Duration::from_millis(100), Duration::from_millis(400)))
     }
 

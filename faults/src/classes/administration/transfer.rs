@@ -24,7 +24,6 @@ const CLASS: Class = Class {
     reproduction_step: "transfer the leadership to NODES",
     fewest_nodes: (2, "a cluster of one node has no other node to lead"),
     is_core: true,
-    moves_leadership: true,
     can_target_down_node: true,
     ..Class::new(class_name::TRANSFER, Capability::Transfer)
 };

@@ -29,13 +29,6 @@ struct DiskSlowOptions {
     ms: u64,
 }
 
-impl DiskSlow {
-    /// Returns the options of a disk that delays each sync.
-    pub(crate) fn with_delay(delay_ms: u64) -> Value {
-        json!(DiskSlowOptions { ms: delay_ms })
-    }
-}
-
 const CLASS: Class = Class {
     about: "makes every fsync of nodes take 100 to 400 ms longer; reads and writes stay fast, and nothing is lost",
     reproduction_step: "slow down every fsync of NODES for TIME",

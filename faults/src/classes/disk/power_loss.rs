@@ -40,7 +40,7 @@ const CRASH_POINT_POLL: Duration = Duration::from_millis(3);
 /// How many syncs a disk carries out between the rename and its crash point, with weights. The first sync usually makes
 /// the rename durable.
 const SYNCS_AFTER_RENAME: [(u64, u8); 4] = [(10, 0), (45, 1), (30, 2), (15, 3)];
-/// The share of power losses in rounds that wait for a crash point.
+/// The share of drawn power losses that wait for a crash point.
 const CRASH_POINT_PERCENT: u64 = 35;
 /// How long such a power loss waits, in milliseconds.
 const CRASH_POINT_WAIT_MS: u64 = 700;
@@ -114,20 +114,16 @@ impl SeenAtPowerLoss {
 }
 
 impl PowerLoss {
-    /// Returns the options of a loss that follows slow syncs, and leaves nothing that is unsynced.
-    #[must_use]
-    pub fn after_slow_syncs(slow_ms: u64) -> Value {
-        json!(PowerLossOptions { slow_ms, ..PowerLossOptions::default() })
-    }
-
     /// Returns whether syncs are slow before the power fails.
     #[must_use]
     pub fn has_slow_syncs(how: &Value) -> bool {
         how["slow_ms"].as_u64().is_some_and(|delay| delay > 0)
     }
 
-    pub(crate) fn set_sync_delay(how: &mut Value, delay: Duration) {
-        how["slow_ms"] = json!(delay.as_millis());
+    /// Lets the power go after syncs with this delay, and not after a rename.
+    pub(crate) fn cut_after(how: &mut Value, sync_delay: Duration) {
+        how["slow_ms"] = json!(sync_delay.as_millis());
+        crate::entry::remove_option(how, "after_rename_ms");
     }
 
     pub(crate) fn set_torn(how: &mut Value, torn: Torn) {
@@ -173,7 +169,6 @@ const CLASS: Class = Class {
     heal_time: Duration::from_millis(2000),
     takes_down: true,
     tests_crashes: true,
-    causes_recovery: true,
     ..Class::new(class_name::POWER_LOSS, Capability::Disk)
 };
 
@@ -199,18 +194,16 @@ impl Fault for PowerLoss {
             [(40, Torn::Nothing), (20, Torn::Sectors), (20, Torn::Pages), (20, Torn::Subset)];
         let torn = random.weighted(&torn).unwrap_or_default();
         let slow_ms = 100 + random.below(301);
-        let how = json!(PowerLossOptions { slow_ms, torn, ..PowerLossOptions::default() });
+        let options = match random.chance(CRASH_POINT_PERCENT) {
+            true => PowerLossOptions {
+                after_rename_ms: Some(CRASH_POINT_WAIT_MS),
+                ..PowerLossOptions::default()
+            },
+            false => PowerLossOptions { slow_ms, ..PowerLossOptions::default() },
+        };
+        let how = json!(PowerLossOptions { torn, ..options });
         let load = crash_load(target, nodes, budget);
         Draft { target, shape: None, heal: None, duration, load, how }
-    }
-
-    fn draw_for_round(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        let mut draft = self.draw(random, nodes, budget);
-        if random.chance(CRASH_POINT_PERCENT) {
-            Self::set_sync_delay(&mut draft.how, Duration::ZERO);
-            draft.how["after_rename_ms"] = json!(CRASH_POINT_WAIT_MS);
-        }
-        draft
     }
 
     fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {

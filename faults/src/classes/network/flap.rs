@@ -80,7 +80,13 @@ impl Fault for Flap {
         Ok(())
     }
 
-    fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
+    fn cut(
+        &self,
+        _environment: &dyn crate::Environment,
+        entry: &Entry,
+        nodes: &[NodeId],
+        chosen: &[NodeId],
+    ) -> Vec<Link> {
         let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
         let mut random = Random::new(entry.seed, SHAPE_STREAM);
         shape.links(nodes, chosen, &mut random).into_iter().collect()

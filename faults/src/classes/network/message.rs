@@ -28,14 +28,6 @@ struct HoldOptions {
 
 const VOTES: &str = "votes";
 
-impl Message {
-    /// Returns the options of a fault that holds the requests for votes until they have a rival.
-    #[cfg(feature = "mechanisms")]
-    pub(crate) fn holding_votes() -> Value {
-        json!({ "hold": VOTES })
-    }
-}
-
 const CLASS: Class = Class {
     about: "loses, delays and reorders gRPC calls between nodes and their answers, whatever they contain; \
          if the system claims to survive replays, it also repeats them, and disturbs single messages of a stream",

@@ -178,7 +178,6 @@ const CLASS: Class = Class {
     several_at_once: true,
     has_shapes: true,
     has_heals: true,
-    causes_recovery: true,
     ..Class::new(class_name::PARTITION, Capability::Cut)
 };
 
@@ -253,22 +252,23 @@ impl Fault for Partition {
         if is_split { check_split(&side, nodes, budget) } else { Ok(()) }
     }
 
-    fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
-        let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
-        let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
-        let how = entry.options_or_default::<PartitionOptions>().unwrap_or_default();
-        let chosen = if how.side.is_empty() { chosen } else { &how.side };
-        shape.links(nodes, chosen, &mut random).into_iter().collect()
-    }
-
     /// Returns the links that the shape cuts. In a sharded system, the option `from` limits them to
     /// some peers of the target.
-    fn cut_in(&self, environment: &dyn Environment, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
-        let nodes = environment.nodes();
-        let mut links = self.cut(entry, &nodes, chosen);
-        let PartitionOptions { from, .. } = entry.options_or_default().unwrap_or_default();
+    fn cut(
+        &self,
+        environment: &dyn Environment,
+        entry: &Entry,
+        nodes: &[NodeId],
+        chosen: &[NodeId],
+    ) -> Vec<Link> {
+        let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
+        let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
+        let PartitionOptions { side, from, .. } = entry.options_or_default().unwrap_or_default();
+        let side = if side.is_empty() { chosen } else { &side };
+        let mut links = Vec::from_iter(shape.links(nodes, side, &mut random));
+
         if let (Some(from), Some(shards), [target]) = (from, environment.shards(), chosen) {
-            let peers = from.peers(shards, &nodes, *target, entry.seed);
+            let peers = from.peers(shards, nodes, *target, entry.seed);
             links.retain(|link| peers.contains(&link.from) || peers.contains(&link.to));
         }
         links

@@ -127,13 +127,6 @@ impl SlowOptions {
     }
 }
 
-impl Slow {
-    /// Returns the options of links that only delay their bytes.
-    pub(crate) fn with_latency(latency_ms: u64, jitter_ms: u64) -> Value {
-        json!({ "latency_ms": latency_ms, "jitter_ms": jitter_ms })
-    }
-}
-
 const CLASS: Class = Class {
     about: "delays traffic to and from nodes: latency with jitter, a limited rate, small writes with pauses, \
          or stalls as long as TCP waits when packets are lost; no packet is really lost",

@@ -108,7 +108,7 @@ impl OwnClass {
     /// Returns whether the faults of the class delete the data of their nodes.
     #[must_use]
     pub fn deletes_data(&self) -> bool {
-        deletes_data(self.name())
+        deletes_data(self.class.name)
     }
 
     pub(crate) fn set_repeating(how: &mut Value) {
@@ -124,7 +124,7 @@ impl OwnClass {
 }
 
 fn deletes_data(name: &str) -> bool {
-    name == OwnClass::WIPE || name == Membership.name()
+    name == OwnClass::WIPE || name == class_name::MEMBERSHIP
 }
 
 /// Returns the built-in class whose place a class with this name takes.
@@ -161,7 +161,6 @@ fn constants(
         about: "runs the commands that the system names for it",
         reproduction_step: model.reproduction_step,
         fewest_nodes: model.fewest_nodes,
-        moves_leadership: model.moves_leadership,
         is_own: true,
         only_kind,
         // A user who defines a fault wants it in every run.
@@ -169,7 +168,6 @@ fn constants(
         shortest_duration: lasts.unwrap_or_default(),
         heal_time: Duration::from_millis(if deletes_data(name) { 4000 } else { 500 }),
         takes_down,
-        causes_recovery: takes_down,
         ..Class::new(name, model.power)
     }
 }
@@ -180,7 +178,7 @@ impl Fault for OwnClass {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        if let Some(class) = built_in(self.name()) {
+        if let Some(class) = built_in(self.class.name) {
             return class.draw(random, nodes, budget);
         }
         let drawn = if random.chance(50) { Target::Leader } else { Target::One };
@@ -203,7 +201,7 @@ impl Fault for OwnClass {
             return entry.options_or_default::<CommandOptions>().map(drop);
         }
         let check = |class: &dyn Fault| class.check(entry, nodes, budget);
-        built_in(self.name()).map_or_else(|| entry.check_no_options(), check)
+        built_in(self.class.name).map_or_else(|| entry.check_no_options(), check)
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
@@ -260,7 +258,7 @@ impl<'a> Player<'a> {
 
     /// Runs the command of a step for a node, and returns the last line that it printed.
     fn run(&self, step: CommandStep, node: NodeId, injected: &str) -> TryFuture<'a, String> {
-        let class = self.class.name().to_owned();
+        let class = self.class.class().name.to_owned();
         let injected = injected.to_owned();
         self.commands.run(node, CommandCall { class, step, injected, seed: self.seed })
     }

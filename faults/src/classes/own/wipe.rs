@@ -15,7 +15,7 @@ use std::time::Duration;
 
 impl Player<'_> {
     fn changes_members(&self) -> bool {
-        self.class.name() != OwnClass::WIPE
+        self.class.class().name != OwnClass::WIPE
     }
 
     /// Takes the nodes out of service: removes them from the cluster, or else kills them.

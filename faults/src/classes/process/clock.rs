@@ -13,7 +13,7 @@
 //!
 //! A clock fault loses nothing, so it does not count towards the fault budget. Leases and timestamp ordering
 //! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
-//! scheduled together with a fault that isolates the leader ([`Class::pairs_with_isolation`]). A stopped node may be
+//! scheduled together with a fault that isolates the leader. A stopped node may be
 //! hit too ([`Class::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
 //!
 //! The built-in systems get any skew, because the leases of the reference cluster and etcd use a
@@ -178,7 +178,6 @@ const CLASS: Class = Class {
          early by the node's clocks",
     reproduction_step: "change the clock of NODES for TIME",
     claim: Some(Claim::ClockErrors),
-    pairs_with_isolation: true,
     reaches_stopped: true,
     // Steps and strobes are errors of a clock, so they do not depend on the timers of the nodes.
     scaled_options: Some(&[]),

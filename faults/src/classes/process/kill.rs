@@ -43,7 +43,6 @@ pub(super) const CLASS: Class = Class {
     heal_time: Duration::from_millis(600),
     takes_down: true,
     tests_crashes: true,
-    causes_recovery: true,
     ..Class::new(class_name::KILL, Capability::Kill)
 };
 

@@ -74,7 +74,6 @@ const CLASS: Class = Class {
     heal_time: Duration::from_millis(100),
     takes_down: true,
     only_stops: true,
-    causes_recovery: true,
     ..Class::new(class_name::PAUSE, Capability::Pause)
 };
 
@@ -122,7 +121,13 @@ impl Fault for Pause {
         Ok(())
     }
 
-    fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
+    fn cut(
+        &self,
+        _environment: &dyn crate::Environment,
+        entry: &Entry,
+        nodes: &[NodeId],
+        chosen: &[NodeId],
+    ) -> Vec<Link> {
         let PauseOptions { alone_percent, together } =
             entry.options_or_default().unwrap_or_default();
         if alone_percent == 0 {

@@ -13,7 +13,6 @@ mod trial;
 use crate::engine::EndReason;
 use crate::engine::context::RunContext;
 use crate::engine::nemesis::moments::RunMoments;
-use faults::Fault;
 use history::NodeId;
 pub(super) use kept::try_kept;
 pub(crate) use kept::{KeptState, KeptStateTrials};
@@ -132,12 +131,12 @@ fn full_limit(plan: &Plan) -> Duration {
 }
 
 fn is_wanted(plan: &Plan) -> bool {
-    plan.pacing.strikes_moments && plan.time >= LEAST_TIME
+    plan.strikes_moments() && plan.time >= LEAST_TIME
 }
 
 /// Returns the node on which the run tests crashes during the first start, if any.
 pub(super) fn first_start_node(plan: &Plan) -> Option<NodeId> {
-    if !is_wanted(plan) || !plan.pacing.tests_first_start {
+    if !is_wanted(plan) || !plan.tests_first_start {
         return None;
     }
     nodes_that_lose_power(plan).first().copied()
@@ -157,10 +156,12 @@ fn trial_settings(run: &RunContext<'_>, cancellation: &Cancellation) -> TrialSet
 
 /// Returns the nodes whose power the run may cut, so that the system claims to survive that.
 fn nodes_that_lose_power(plan: &Plan) -> Vec<NodeId> {
-    let kinds = plan.system().kinds(plan.nodes);
-    let entries = plan.schedules().flat_map(|schedule| &schedule.entries);
-    let losses = entries.filter(|entry| entry.fault == faults::PowerLoss.name());
-    let names = Vec::from_iter(losses.map(|entry| entry.kind().unwrap_or(&kinds[0].name)));
-    let hit = kinds.iter().filter(|kind| names.contains(&kind.name.as_str()));
-    hit.flat_map(|kind| kind.nodes.clone()).collect()
+    let mut kinds = plan.classes_by_kind();
+    if kinds.is_empty() {
+        kinds.push((plan.system().kinds(plan.nodes).remove(0), plan.faults.clone()));
+    }
+    let hit = kinds
+        .into_iter()
+        .filter(|(_, classes)| classes.iter().any(|class| class == faults::class_name::POWER_LOSS));
+    hit.flat_map(|(kind, _)| kind.nodes).collect()
 }

@@ -1,6 +1,6 @@
 //! Follows the history of the live run, to know what had happened by the time of a crash state.
 
-use faults::{Capability, Fault, Random};
+use faults::{Capability, Random};
 use history::{Event, Kind, Nanos, NodeId, Process};
 use serde::Deserialize;
 use std::cmp::Reverse;
@@ -93,7 +93,7 @@ impl Past {
             self.note_replacement(nodes, event.time, is_start);
         } else if (class.class().is_own && class.class().takes_down)
             || class.class().power == Capability::Membership
-            || class.name() == faults::Upgrade.name()
+            || class.name() == faults::class_name::UPGRADE
         {
             // Until the fault ends, no state of these nodes counts as undisturbed.
             let since = if is_start { NEVER } else { event.time };

@@ -155,7 +155,7 @@ impl Load for ClientLoad {
         let journal = Arc::clone(&run.journal);
 
         // In a break, the clients are held back while the replicas of the main kind of node are compared.
-        let takes_breaks = plan.pacing.explores && plan.has_client_program();
+        let takes_breaks = plan.varies_load() && plan.has_client_program();
         let breaks =
             if takes_breaks { Breaks::new(&run.observer.kinds[0], nodes, journal) } else { None };
         run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober, breaks);

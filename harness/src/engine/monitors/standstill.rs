@@ -50,7 +50,7 @@ impl DeadClusterWatch {
         let has_faults_left = *hooks.activity.borrow() != Activity::Ended;
         // Only the clients of the harness count their writes.
         let may_have_written = ok_writes > self.ok_writes || !run.load.has_history();
-        if has_faults_left || run.plan.rounds.is_empty() && may_have_written {
+        if has_faults_left || !run.plan.has_rounds() && may_have_written {
             self.last_progress = now;
         }
         self.ok_writes = ok_writes;

@@ -33,11 +33,8 @@ impl SharedCatalog {
         system: String,
         log: Arc<Mutex<MomentLog>>,
     ) -> Result<Self, ResultsError> {
-        let (known, played) = moments::read_shared(&path, &system)?;
-        let mut own = log.lock().unwrap_or_else(PoisonError::into_inner);
-        own.catalog.clone_from(&known);
-        own.played = played;
-        drop(own);
+        let known = moments::read_shared(&path, &system)?;
+        log.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone_from(&known);
         Ok(Self { path, system, log, known: Mutex::new(known) })
     }
 
@@ -48,9 +45,7 @@ impl SharedCatalog {
         // `known` is the file after the last exchange. This run has added `own - known`, and others `merged - own`.
         let own = log().catalog.clone();
         let mut merged = Catalog::default();
-        moments::update_shared(&self.path, &self.system, |shared, played| {
-            played.merge(&log().played);
-            log().played.merge(played);
+        moments::update_shared(&self.path, &self.system, |shared| {
             shared.add_difference(&known, &own);
             merged.clone_from(shared);
         })?;
@@ -70,15 +65,12 @@ async fn keep_exchanging(shared: Weak<SharedCatalog>) {
 }
 
 impl RunMoments {
-    /// Returns `None` if no fault of the run waits for a moment.
+    /// Returns `None` if the run draws no rounds, and no written fault waits for a moment.
     pub(in crate::engine) fn load(run: &RunContext<'_>) -> Result<Option<Self>, Failure> {
-        if !run.plan.pacing.strikes_moments && run.plan.written_moments().is_empty() {
+        if !run.plan.draws_rounds() && run.plan.written_moments().is_empty() {
             return Ok(None);
         }
-        let mut log = MomentLog::default();
-        log.replayed.clone_from(&run.plan.strikes);
-        log.replayed_sources.clone_from(&run.plan.strike_sources);
-        let log = Arc::new(Mutex::new(log));
+        let log = Arc::new(Mutex::new(MomentLog::default()));
         let open = |path| SharedCatalog::open(path, run.plan.catalog_name(), Arc::clone(&log));
         let shared = run.options.moments.clone().map(open).transpose()?.map(Arc::new);
         if let Some(shared) = &shared {
@@ -110,22 +102,15 @@ mod tests {
         };
         let open =
             |()| SharedCatalog::open(path.clone(), "store".to_owned(), Arc::default()).unwrap();
-        let knows_themes = |run: &SharedCatalog, count: u64| {
-            let played = &run.log.lock().unwrap().played;
-            (1..=count).all(|number| played.contains(&format!("theme {number}")))
-        };
 
-        // Two runs take turns. Each turn adds one strike and one theme, and then knows those of all turns so far.
+        // Two runs take turns. Each turn adds one strike, and then knows those of all turns so far.
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
             run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
-            run.log.lock().unwrap().played.remember(format!("theme {total}"));
             run.exchange().unwrap();
-            assert!(knows_themes(run, total));
             assert_eq!(run.log.lock().unwrap().catalog, struck(total));
         }
 
-        assert_eq!(moments::read_shared(&path, "store").unwrap().0, struck(4));
-        assert!(knows_themes(&open(()), 4));
+        assert_eq!(moments::read_shared(&path, "store").unwrap(), struck(4));
     }
 }

@@ -26,7 +26,7 @@ const MAX_EVENTS: u64 = 1_000_000;
 
 /// Returns whether the faults are played in rounds, and not at the times of the schedule.
 pub(super) fn has_rounds(plan: &Plan) -> bool {
-    !plan.rounds.is_empty() || !plan.timed_faults().is_empty()
+    plan.has_rounds() || !plan.timed_faults().is_empty()
 }
 
 /// Returns how long a written schedule may wait for the first writes. It is played only once, so no further turn could
@@ -74,7 +74,7 @@ async fn extend_work(run: &RunContext<'_>) {
 
         let doubts = shortfalls(run, is_nemesis_resting).await;
         let turns = doubts.into_iter().filter_map(|doubt| match doubt.turn? {
-            Turn::Round(None) if run.plan.rounds.is_empty() => Some((Turn::Operations, doubt.text)),
+            Turn::Round(None) if !run.plan.has_rounds() => Some((Turn::Operations, doubt.text)),
             turn => Some((turn, doubt.text)),
         });
         let times = |turn: &Turn| taken.get(turn).copied().unwrap_or(0);
@@ -110,8 +110,8 @@ async fn extend_work(run: &RunContext<'_>) {
 
 /// Returns the class of faults for a round in which any will do: those of the plan take turns.
 fn class_in_turn(plan: &Plan, turn: u32) -> String {
-    let classes = plan.rounds.iter().flat_map(|round| round.schedule.classes());
-    classes.cycle().nth(turn as usize).map(str::to_owned).unwrap_or_default()
+    let classes = Vec::from_iter(plan.drawn_classes());
+    classes.into_iter().cycle().nth(turn as usize).map(str::to_owned).unwrap_or_default()
 }
 
 /// Warns that the run goes on, because of the shortfall `why` or because a fault is still in effect.

@@ -126,7 +126,7 @@ async fn check_scripts(run: &RunContext<'_>, limit: Duration) -> Result<(), Fail
 /// Returns whether the files that the servers wrote in their first start need a sync like any others.
 fn tests_first_start(plan: &Plan) -> bool {
     let mut entries = plan.schedules().flat_map(|schedule| &schedule.entries);
-    plan.pacing.tests_first_start
+    plan.tests_first_start
         || entries.any(|entry| faults::PowerLoss::includes_first_start(&entry.how))
 }
 

@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(10);
 pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: Option<&Pace>) -> bool {
     // A run of only the user's programs has no pace.
     let Some(pace) = pace else { return false };
-    if !run.plan.pacing.watches_rate || attempts::lower_rate(run.plan).is_none() {
+    if !run.plan.load.watches_rate || attempts::lower_rate(run.plan).is_none() {
         return false;
     }
 
@@ -55,7 +55,7 @@ async fn is_load_the_cause(run: &RunContext<'_>, pace: &Pace) -> bool {
     let planned = run.plan.rate_per_second;
     pace.set_rate(IDLE_RATE);
     // An earlier attempt may have shown the cause already.
-    if !catches_up(run).await && !run.plan.pacing.has_lower_rate {
+    if !catches_up(run).await && !run.plan.load.has_lower_rate {
         pace.set_rate(planned);
         run.warn(format!(
             "no write succeeded even at {IDLE_RATE} operations a second, so the rate was kept; a slow system needs a longer `--timeout`"
@@ -90,7 +90,7 @@ async fn is_overloaded(run: &RunContext<'_>) -> bool {
         }
         if Instant::now() >= end {
             // A system that is known to be slow may fill its queue gradually, and stall only during the faults.
-            let tolerated = if run.plan.pacing.has_lower_rate { 0 } else { ok };
+            let tolerated = if run.plan.load.has_lower_rate { 0 } else { ok };
             return unknown > tolerated || now.fail - before.fail > ok * REFUSALS_PER_WRITE;
         }
     }

@@ -157,10 +157,8 @@ fn recorder(
     let recorder =
         Recorder::start_on(settings.clock.clone(), start_file(&folder.history(), Ok)?, header)?;
     let client_profile = &settings.system.profile().clients;
-    let shows_spellings = client_profile.has_spellings && plan.may_vary_spelling();
-    let recorder = recorder.keep_exchanges(
-        client_profile.is_standard || client_profile.detects_repeats || shows_spellings,
-    );
+    let recorder =
+        recorder.keep_exchanges(client_profile.is_standard || client_profile.detects_repeats);
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     Ok(Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder }))
@@ -485,6 +483,6 @@ mod tests {
 
         let settings =
             settings(&plan, &folder, &[], &Options::default(), RunClock::start()).unwrap();
-        assert!(!plan.rounds.is_empty() && settings.node.replaceable);
+        assert!(plan.has_rounds() && settings.node.replaceable);
     }
 }

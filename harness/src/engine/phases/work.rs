@@ -151,10 +151,10 @@ fn begin(run: &mut RunContext<'_>) {
         run.notes.begin_repeats(never_repeated(run));
     }
 
-    if run.plan.pacing.has_slower_timers {
+    if run.plan.has_slower_timers {
         run.warn(SLOWER_TIMERS.to_owned());
     }
-    if run.plan.pacing.has_lower_rate {
+    if run.plan.load.has_lower_rate {
         let rate = run.plan.rate_per_second;
         run.warn(format!(
             "this run has only {rate} operations a second, because writes failed at a higher rate; `--rate` sets a fixed rate"
@@ -227,9 +227,7 @@ fn spawn_workers(
         workers.spawn(handover::follow(context, repeats_values, run.view.watch(), stopped.clone()));
     }
 
-    if plan.has_brief_rounds()
-        && plan.pacing.strikes_moments
-        && run.workload.functions().contains(&"renew")
+    if plan.has_brief_rounds() && plan.varies_load() && run.workload.functions().contains(&"renew")
     {
         for _ in 0..renewals::CLIENTS {
             workers.spawn(renewals::race_expiries(run.worker_context.clone(), stopped.clone()));
@@ -245,19 +243,14 @@ fn spawn_nemesis(
     stopped: &watch::Receiver<bool>,
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
-    let rounds = run.plan.rounds.clone();
-
-    let mut playback = run.plan.playback();
-    let settings = run.plan.schedule_settings();
-    playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
-    playback.has_leases = run.workload.functions().contains(&"renew");
+    let playback = run.plan.playback();
+    let plan = run.plan;
+    let settings = plan.system().own_classes().sync_scope(|| plan.schedule_settings());
 
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
         .with_quiet(run.collector.quiet.flag())
-        .with_moments(moments.map(|moments| Arc::clone(&moments.log)))
-        .with_shares(run.plan.shares.clone())
-        .with_timed_faults(run.plan.timed_faults().to_vec());
+        .with_moments(moments.map(|moments| Arc::clone(&moments.log)));
     let has_rounds = extension::has_rounds(run.plan);
     let mut stopped = stopped.clone();
     let wait = extension::schedule_wait(run.plan);
@@ -275,7 +268,7 @@ fn spawn_nemesis(
 
         let played = if has_rounds {
             let takeover = |node| hooks.await_takeover(node);
-            Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, stop).await
+            Nemesis::play_rounds(&settings, &playback, &environment, takeover, stop).await
         } else {
             Nemesis::play(&schedule, &environment, stop).await
         };

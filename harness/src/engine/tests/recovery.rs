@@ -434,8 +434,10 @@ fn a_silence_after_an_earlier_fault_is_repeated_after_a_rest() {
 fn a_silence_beyond_the_limit_never_passes_without_a_failover() {
     // The partition closely follows another fault, so its first silence proves nothing.
     let slow_first = |plan: &mut Plan| {
-        let slow = plan.rounds.iter().position(|round| round.name == "slow").unwrap();
-        plan.rounds[..=slow].rotate_right(1);
+        let slow = serde_json::json!({"id": 1, "fault": "slow", "trigger": {"at": {"ms": 0}}, "duration_ms": 1000,
+            "target": "one", "how": {"latency_ms": 20}, "seed": 1});
+        let round = serde_json::json!({"name": "slow", "schedule": {"entries": [slow]}});
+        plan.replayed = vec![serde_json::from_value(round).unwrap()];
     };
     for (time, exit, why) in [
         (18, Exit::Unknown, "there is no time to repeat the partition"),

@@ -96,7 +96,7 @@ fn clients_rest_and_leave_out_operations_only_while_an_entry_lasts() {
 
 /// A replay checks each round against the claim, with other code than the one that chose it.
 #[test]
-fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
+fn a_long_run_keeps_a_given_rate_and_the_claim() {
     for (is_durable, nodes) in [(true, 3), (false, 3), (false, 5)] {
         let system = Simulation::of_file(&format!("probe = 'x'\ndurable = {is_durable}"));
         let flags = format!("--faults partition,kill,pause --time 3m --nodes {nodes} --clients 10");
@@ -109,7 +109,7 @@ fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
         assert_eq!(speedups.max(), Some(1), "no round raises the rate");
 
         let mut plan = run.plan.clone();
-        plan.strikes = moments::read(&run.folder).unwrap().unwrap().strikes;
+        plan.replayed = moments::read(&run.folder).unwrap().unwrap().rounds;
         assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()));
     }
 }

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use runner::systems::ballast::BallastSupply;
-use runner::systems::spelling;
 use std::time::Duration;
 use tokio::sync::{Notify, RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
@@ -133,11 +132,10 @@ impl Pace {
         }
     }
 
-    /// Performs an operation with the ballast and the spellings that the load asks for.
+    /// Performs an operation with the ballast that the load asks for.
     pub(super) fn under_load<F: Future>(&self, operation: F) -> impl Future<Output = F::Output> {
-        let mut state = self.state.lock();
-        let seed = state.load.varies_spelling.then(|| state.rng.next_u64());
-        state.ballast.clone().offer(state.load, spelling::offer(seed, operation))
+        let state = self.state.lock();
+        state.ballast.clone().offer(state.load, operation)
     }
 
     /// Returns whether the clients rest now. Rest and work alternate every `rest_ms`, beginning with a rest.

@@ -111,19 +111,19 @@ fn shards_of_different_commits_are_no_whole_night() {
 }
 
 #[test]
-fn merging_joins_what_the_shards_have_played() {
+fn merging_joins_what_the_shards_have_learned() {
     use records::moments::{read_shared, update_shared, usual_shared_file};
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
-    for (number, theme) in [(1, "kill"), (2, "pause")] {
+    for (number, moment) in [(1, faults::Moment::Accept), (2, faults::Moment::Connect)] {
         let writer = JournalWriter::create(shards.path(), header(1, Shard { number, count: 2 }));
         let file = usual_shared_file(&writer.unwrap().journal.folder);
-        update_shared(&file, "store", |_, played| played.remember(theme.to_owned())).unwrap();
+        update_shared(&file, "store", |catalog| catalog.count_state(&moment)).unwrap();
     }
 
     merge(&[shards.path().to_owned()], results.path(), true).unwrap();
-    let (_, played) = read_shared(&usual_shared_file(results.path()), "store").unwrap();
-    assert!(played.contains("kill") && played.contains("pause"));
+    let catalog = read_shared(&usual_shared_file(results.path()), "store").unwrap();
+    assert_eq!(catalog.size(0).struck, 2);
 }
 
 #[test]

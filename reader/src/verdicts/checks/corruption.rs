@@ -7,7 +7,7 @@ use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::completed;
 use crate::verdicts::failures::{FailureKind, Finding, Gravity, Signature, without_details};
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
-use faults::{DiskError, Fault, OwnClass, Receipt, registry};
+use faults::{OwnClass, Receipt, registry};
 use history::{Nanos, NodeId, Outcome};
 use records::values::text::{first_of, label};
 use records::{Observation, Observed};
@@ -167,7 +167,7 @@ fn may_have_damaged(receipt: &Receipt, time: Nanos, observations: &[Observation]
     if receipt.injected > time || receipt.nodes.is_empty() {
         return false;
     }
-    if receipt.fault != DiskError.name() {
+    if receipt.fault != faults::class_name::DISK_ERROR {
         return match registry::by_name(&receipt.fault) {
             Some(class) => class.class().damages_files,
             // A wipe leaves no file behind. Any other commands of the user may do anything to a node that they lose.

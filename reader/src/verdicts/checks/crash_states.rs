@@ -3,7 +3,7 @@
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::failures::Finding;
 use crate::verdicts::{Check, CheckName, Doubt, Explanation, Reason, Violation, explanation};
-use faults::{Fault, Moment, PowerLoss};
+use faults::Moment;
 use records::crash_states::{
     CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
 };
@@ -79,7 +79,7 @@ impl FailedTrial<'_> {
             headline: format!("on the files in {}/, {what}", self.folder),
             time: Some(self.state.time),
             violation,
-            faults_before: BTreeSet::from([PowerLoss.name().to_owned()]),
+            faults_before: BTreeSet::from([faults::class_name::POWER_LOSS.to_owned()]),
             ..failure
         }
     }

@@ -4,7 +4,7 @@ use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::failures::Finding;
 use crate::verdicts::failures::crash::last_error;
 use crate::verdicts::{Check, CheckName, Doubt, Subject};
-use faults::{DiskError, Fault, Membership, registry};
+use faults::registry;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::fatal_error;
@@ -369,7 +369,7 @@ fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool
     let is_being_removed = facts
         .injections
         .iter()
-        .any(|fault| fault.fault == Membership.name() && is_in_effect(fault));
+        .any(|fault| fault.fault == faults::class_name::MEMBERSHIP && is_in_effect(fault));
     // The built-in etcd logs the error of the disk apart from the panic. It has the same words for a panic in a removal.
     let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
         || facts.own_clients && words.contains("failed to") && !is_being_removed;
@@ -380,7 +380,7 @@ fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool
         }
         let damages =
             registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files);
-        let breaks_storage = damages || fault.fault == DiskError.name();
+        let breaks_storage = damages || fault.fault == faults::class_name::DISK_ERROR;
         (damages && is_in_effect(fault)) || (is_of_storage && breaks_storage)
     })
 }

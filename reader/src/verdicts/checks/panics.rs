@@ -6,7 +6,7 @@ use crate::verdicts::Doubt;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::shape;
-use faults::{DiskError, Fault, registry};
+use faults::registry;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::logs::{LogFile, LogReader};
@@ -83,7 +83,8 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
         || earlier.any(|fault| {
             let damages =
                 registry::by_name(&fault.fault).is_some_and(|fault| fault.class().damages_files);
-            fault.nodes.contains(&node) && (damages || fault.fault == DiskError.name())
+            fault.nodes.contains(&node)
+                && (damages || fault.fault == faults::class_name::DISK_ERROR)
         })
 }
 

@@ -1,7 +1,7 @@
 //! The recorded facts that the checks read.
 
 use crate::verdicts::document::Overlap;
-use faults::{Capability, Cause, Fault, Link, OwnClass, PartitionShape, registry};
+use faults::{Capability, Cause, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
@@ -107,7 +107,7 @@ impl Injection {
     /// Like [`Self::is_crash`], but includes the faults that restart their nodes on other files or programs.
     pub(crate) fn ends_processes(&self) -> bool {
         self.is_crash()
-            || self.fault == faults::Upgrade.name()
+            || self.fault == faults::class_name::UPGRADE
             || registry::by_name(&self.fault).is_some_and(|fault| fault.class().damages_files)
     }
 

@@ -2,7 +2,6 @@
 
 use super::{FailureKind, Finding, Gravity};
 use crate::verdicts::{Check, CheckName, Reason, Subject, VerdictDocument};
-use faults::{Fault, PowerLoss};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -101,7 +100,7 @@ impl Reach {
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         let mut classes = BTreeSet::from_iter(effective.map(|(name, _)| name.clone()));
         if named(CheckName::Coverage).is_some_and(|check| check.details.all_synced) {
-            classes.insert(PowerLoss.name().to_owned());
+            classes.insert(faults::class_name::POWER_LOSS.to_owned());
         }
 
         let untested = document.checks.iter().flat_map(|check| &check.details.untested_kinds);

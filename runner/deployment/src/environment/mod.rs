@@ -34,7 +34,6 @@ use new_lines::NewLines;
 use records::Observed;
 use restores::RestoreLog;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -114,8 +113,6 @@ pub struct RealEnvironment<W> {
     timed_out: parking_lot::Mutex<Vec<NodeId>>,
     restores: parking_lot::Mutex<RestoreLog>,
     quiet: Option<watch::Receiver<bool>>,
-    timed_faults: Vec<faults::Entry>,
-    shares: BTreeMap<String, u32>,
     moments: Option<Arc<Mutex<MomentLog>>>,
     new_lines: parking_lot::Mutex<NewLines>,
     /// How many more shutdowns were orderly than ended by SIGKILL.
@@ -141,24 +138,12 @@ impl<W: RunObserver> RealEnvironment<W> {
             timed_out: parking_lot::Mutex::default(),
             restores: parking_lot::Mutex::default(),
             quiet: None,
-            timed_faults: Vec::new(),
-            shares: BTreeMap::new(),
         }
     }
 
     /// Allows no faults while `flag` is set.
     pub fn with_quiet(self, flag: watch::Receiver<bool>) -> Self {
         Self { quiet: Some(flag), ..self }
-    }
-
-    /// Lets the nemesis play these faults between its rounds.
-    pub fn with_timed_faults(self, timed_faults: Vec<faults::Entry>) -> Self {
-        Self { timed_faults, ..self }
-    }
-
-    /// Gives the sources of rounds these shares of the time.
-    pub fn with_shares(self, shares: BTreeMap<String, u32>) -> Self {
-        Self { shares, ..self }
     }
 
     /// Lets the nemesis watch the moments of the nodes.
@@ -280,14 +265,6 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn upgrades(&self) -> Option<&dyn faults::Upgrades> {
         self.deployment.inner.settings.node.variant.as_ref().map(|_| self as &dyn faults::Upgrades)
-    }
-
-    fn share(&self, source: &str) -> Option<u32> {
-        self.shares.get(source).copied()
-    }
-
-    fn timed_faults(&self) -> &[faults::Entry] {
-        &self.timed_faults
     }
 
     fn disks(&self) -> Option<&dyn Disks> {

@@ -264,7 +264,7 @@ fn profile(program: &Path) -> Profile {
             is_added_before_start: true,
             ..NodeProfile::default()
         },
-        clients: ClientProfile { has_spellings: true, ..clients() },
+        clients: clients(),
         faults,
         administrator: Box::new(|| Some(Box::new(administrator::EtcdAdministrator::default()))),
         maintenance: maintenance::classes(),

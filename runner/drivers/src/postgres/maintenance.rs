@@ -1,7 +1,7 @@
 //! Makes PostgreSQL recycle its log, evict pages and rewrite tables within a short run.
 
 use super::connection::{Connection, SqlError};
-use super::spellings;
+use super::schemas;
 use super::statements::{SCHEMA, table_names};
 use faults::{OwnClass, Random, Target};
 use std::time::Duration;
@@ -94,6 +94,6 @@ pub(super) fn thresholds(_version: Option<&str>) -> Vec<Choice> {
         Choice::new("--wal_compression", &["off", "on"]),
         Choice::new("--wal_recycle", &["on", "off"]),
         Choice::new("--hot_standby_feedback", &["off", "on"]),
-        spellings::schema_choice(),
+        schemas::schema_choice(),
     ]
 }

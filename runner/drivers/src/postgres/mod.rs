@@ -7,7 +7,7 @@
 //! | `answer`, `connection` | a connection to a server or a pooler, and what its answers say |
 //! | `probe` | a server's role and its position in the log |
 //! | `statements` | the tables, and the SQL of each operation |
-//! | `spellings` | other SQL with the same meaning, and other schemas |
+//! | `schemas` | other schemas for the same tables |
 //! | `objects` | the requests of the workload `api`, and the state of a table |
 //! | `client` | which server gets a transaction, and what each error proves |
 //! | `maintenance` | checkpoints, vacuums, new indexes and small thresholds |
@@ -33,7 +33,7 @@ mod objects;
 mod probe;
 pub(super) mod protocol;
 mod sandbox;
-mod spellings;
+mod schemas;
 mod statements;
 mod tables;
 
@@ -250,7 +250,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
             ready_limit: Some(Duration::from_secs(120)),
             ..NodeProfile::default()
         },
-        clients: ClientProfile { has_spellings: true, ..clients(isolation) },
+        clients: clients(isolation),
         faults,
         maintenance: maintenance::classes(if has_failover {
             Target::Leader

@@ -7,7 +7,6 @@
 //! Every table is named with its schema, so no search path can lead a statement to a table of the user.
 
 use super::connection::{Connection, SqlError};
-use super::spellings::{self, WriteSpelling};
 use crate::ballast::Ballast;
 use records::values::secrets::masked;
 use serde::Deserialize;
@@ -139,7 +138,7 @@ impl Transaction {
                 let mut results = Vec::new();
                 for (f, key, value) in steps {
                     let result = match value {
-                        None => read(sql, *key, *has_lists, choice, self.writes()).await?,
+                        None => read(sql, *key, *has_lists, choice).await?,
                         Some(value) => write(sql, *key, *value, *has_lists).await?,
                     };
                     results.push(json!([f, key, result]));
@@ -164,10 +163,10 @@ async fn read(
     key: u64,
     is_list: bool,
     choice: u64,
-    may_lock: bool,
 ) -> Result<Value, SqlError> {
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
-    let rows = sql.select(&spellings::read(&table_of(key), column, key, may_lock)).await?;
+    let rows =
+        sql.select(&format!("select value from {} where {column} = {key}", table_of(key))).await?;
     match (&rows[..], is_list) {
         ([], false) => Ok(Value::Null),
         ([], true) => Ok(json!([])),
@@ -185,26 +184,7 @@ async fn write(
     is_list: bool,
 ) -> Result<Value, SqlError> {
     let new = &if is_list { format!("t.value || ',{value}'") } else { format!("'{value}'") };
-    match WriteSpelling::choose(sql).await? {
-        None => upsert(sql, key, value, new).await?,
-        Some(WriteSpelling::Merge) => {
-            let merge = format!(
-                "merge into {} t using (select) s on id = {key} when matched then update set value = {new} \
-                 when not matched then insert values ({key}, {key}, '{value}')",
-                table_of(key)
-            );
-            sql.change(&merge).await?;
-        }
-        Some(spelling @ (WriteSpelling::Savepoint | WriteSpelling::Redone)) => {
-            sql.query("savepoint s").await?;
-            if spelling == WriteSpelling::Redone {
-                upsert(sql, key, value, new).await?;
-                sql.query("rollback to s").await?;
-            }
-            upsert(sql, key, value, new).await?;
-            sql.query("release s").await?;
-        }
-    }
+    upsert(sql, key, value, new).await?;
     Ok(json!(value))
 }
 

@@ -76,10 +76,10 @@ impl Plan {
         if is_tuned && self.segment_bytes != SEGMENT_BYTES {
             choices.push(format!("log segments of {} KiB", self.segment_bytes >> 10));
         }
-        if self.pacing.explores && !self.pacing.keeps_rate {
+        if self.varies_load() && !self.load.keeps_rate {
             choices.push("a higher rate in some rounds".to_owned());
         }
-        if self.pacing.explores && !self.pacing.keeps_keys {
+        if self.varies_load() && !self.load.keeps_keys {
             choices.push("other keys in some rounds".to_owned());
         }
         choices

@@ -23,8 +23,8 @@ const TIME_PER_SLOW_CLASS: Duration = Duration::from_secs(6);
 /// The cluster sizes to choose from, weighted by repetition. Some bugs need an even number of nodes, and some need a
 /// quorum of only two.
 pub(super) const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
-/// The sizes for a run that explores. Rare states take many writes, and a small cluster makes them much sooner.
-pub(super) const EXPLORING_SIZES: [u16; 6] = [3, 3, 3, 3, 4, 5];
+/// The sizes for a run that seeks rare states. Rare states take many writes, and a small cluster makes them much sooner.
+pub(super) const SMALL_SIZES: [u16; 6] = [3, 3, 3, 3, 4, 5];
 
 /// The IDs of the random streams that this module uses.
 const CLASSES_STREAM: u64 = 0;

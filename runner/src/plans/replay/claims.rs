@@ -12,7 +12,7 @@ impl Plan {
         plan.restore_secrets()?;
         let system = plan.load_system()?;
 
-        let mut classes = BTreeSet::from_iter(self.schedules().flat_map(Schedule::classes));
+        let mut classes = BTreeSet::from_iter(self.classes());
         classes.extend(self.faults.iter().map(String::as_str));
         classes.retain(|class| system.profile().faults.why_not_survived(class).is_some());
         Ok(classes.into_iter().map(str::to_owned).collect())
@@ -24,11 +24,13 @@ impl Plan {
         record.faults.retain(|class| !classes.contains(class));
         record.intensities.retain(|class, _| !classes.contains(class));
 
-        let of_rounds = record.rounds.iter_mut().map(|round| &mut round.schedule);
-        for schedule in of_rounds.chain([&mut record.schedule]).chain(&mut record.strikes) {
+        let of_rounds =
+            record.rounds.iter_mut().chain(&mut record.replayed).map(|round| &mut round.schedule);
+        for schedule in of_rounds.chain([&mut record.schedule]) {
             remove_entries(schedule, classes);
         }
         record.rounds.retain(|round| !round.schedule.entries.is_empty());
+        record.replayed.retain(|round| !round.schedule.entries.is_empty());
     }
 }
 
@@ -57,7 +59,7 @@ mod tests {
             plan.remove_classes(&["pause".to_owned()]);
             plan.check().unwrap();
 
-            let classes = Vec::from_iter(plan.schedules().flat_map(faults::Schedule::classes));
+            let classes = Vec::from_iter(plan.classes());
             assert!(classes.contains(&"kill") && !classes.contains(&"pause"), "{classes:?}");
         }
     }

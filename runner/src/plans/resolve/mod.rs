@@ -10,7 +10,7 @@ use super::schedule_file::{self, WrittenSchedule};
 use super::workload::{find_operations, find_promise, requested_workload};
 use super::{ClientCounts, Plan, PlanRecord, Request, Subject, choice, programs, ranges, scaling};
 use crate::systems::{Installation, KindProfile, SeededBug, Setting, System, Timing};
-use faults::{Budget, Fault, NodeKind, Schedule};
+use faults::{Budget, NodeKind, Schedule};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::collections::BTreeSet;
@@ -61,6 +61,7 @@ impl Plan {
     }
 
     /// Checks the request against a loaded system, decides every setting, and then adds the faults.
+    #[expect(clippy::too_many_lines, reason = "it has one line for each field of a plan")]
     fn resolve_on(
         system: &dyn System,
         request: &Request,
@@ -135,9 +136,12 @@ impl Plan {
             omitted: selected.omitted,
             schedule: Schedule::default(),
             rounds: Vec::new(),
-            strikes: Vec::new(),
-            strike_sources: Vec::new(),
-            shares: Default::default(),
+            replayed: Vec::new(),
+            hit_kinds: Vec::new(),
+            spares_kinds: false,
+            load: Default::default(),
+            tests_first_start: false,
+            has_slower_timers: false,
             pacing: pacing::of(system, request),
             base_directory: None,
             own_workload: subject.own,
@@ -153,13 +157,13 @@ impl Plan {
 
     /// Keeps the rounds from adding keys beyond a bound, or warns that the workload cannot keep it.
     fn settle_keys(&mut self, request: &Request, workload: &dyn Workload) {
-        self.pacing.keeps_keys |= self.has_bounded_keys();
+        self.load.keeps_keys |= self.has_bounded_keys();
         let of_keys = request.key_bound.warning(workload, self.keys);
         let warnings = self.warning.take().into_iter().chain(of_keys);
         self.warning = warnings.reduce(|first, second| format!("{first}; {second}"));
     }
 
-    /// Loads or draws the schedule, and adapts the settings of the nodes to it.
+    /// Loads the schedule or prepares the rounds, and adapts the settings of the nodes to it.
     fn add_faults(
         &mut self,
         request: &Request,
@@ -173,22 +177,12 @@ impl Plan {
                     .hint("leave out `--upgrade-to`, or choose another workload"));
             }
             // `draw_upgrade` plans these steps, so the class gets no rounds.
-            self.record.faults.retain(|class| class != faults::Upgrade.name());
+            self.record.faults.retain(|class| class != faults::class_name::UPGRADE);
         }
 
         match &request.schedule {
             Some(path) => self.load_schedule(path)?,
-            None => {
-                let draw = |plan: &mut Self| plan.draw_rounds(request, system, has_fast_rounds);
-                if self.kinds.is_empty() {
-                    draw(self)?;
-                } else {
-                    self.draw_for_kinds(&kinds::chosen(request, system, self.nodes)?, draw)?;
-                }
-                self.allow_further_rounds(request, has_fast_rounds);
-                self.open_with_outage(system);
-                self.confine(request);
-            }
+            None => self.prepare_rounds(request, system)?,
         }
 
         if has_fast_rounds {
@@ -306,7 +300,7 @@ impl Plan {
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
 
         let mut kinds = system.kinds(self.nodes);
-        for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
+        for class in self.classes().collect::<BTreeSet<_>>() {
             check_applicable(find_fault(class, "--schedule")?, system, &machines, &kinds)
                 .map_err(|why| Failure::usage(format!("`{class}` would have no effect: {why}")))?;
         }
@@ -329,7 +323,7 @@ impl Plan {
             kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
         }
 
-        self.check_shares()
+        Ok(())
     }
 
     /// Checks that no entry is aimed at a node beyond the cluster.
@@ -475,7 +469,7 @@ fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
             && (1..=most).contains(&down)
             && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
     };
-    let sizes = rounds::sizes(request, system, seed);
+    let sizes = rounds::sizes(request, system);
     choice::nodes(sizes, seed, is_possible).unwrap_or(USUAL_NODES)
 }
 

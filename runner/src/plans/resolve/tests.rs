@@ -25,6 +25,15 @@ fn resolve(words: &str) -> Result<Plan, String> {
     })
 }
 
+/// Returns a recorded round of one second, whose only entry has these fields.
+fn round_of(mut entry: serde_json::Value) -> faults::Round {
+    entry["id"] = json!(1);
+    entry["seed"] = json!(1);
+    entry["trigger"] = json!({"at": {"ms": 0}});
+    entry["duration_ms"] = json!(1000);
+    serde_json::from_value(json!({"name": "recorded", "schedule": {"entries": [entry]}})).unwrap()
+}
+
 #[test]
 fn one_seed_gives_one_plan() {
     let words = "--faults partition,kill,pause --time 60s --seed 5eed-a0b3-9d44";
@@ -33,7 +42,10 @@ fn one_seed_gives_one_plan() {
     let text = serde_json::to_string_pretty(&first).unwrap();
     assert_eq!(text, serde_json::to_string_pretty(&second).unwrap());
     assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), first);
-    assert_ne!(first.rounds, resolve(&words.replace("9d44", "9d45")).unwrap().rounds);
+    assert_ne!(
+        first.schedule_settings(),
+        resolve(&words.replace("9d44", "9d45")).unwrap().schedule_settings()
+    );
 }
 
 #[test]
@@ -69,14 +81,14 @@ fn a_short_run_of_all_leaves_out_what_does_not_fit() {
     for (seconds, seed) in [4, 8].into_iter().flat_map(|time| (0..12).map(move |seed| (time, seed)))
     {
         let plan = resolve(&format!("--faults all --time {seconds}s --seed {seed}")).unwrap();
-        assert!(plan.pacing.may_omit && !plan.rounds.is_empty() && !plan.omitted.is_empty());
+        assert!(plan.pacing.may_omit && plan.draws_rounds() && !plan.omitted.is_empty());
     }
 }
 
 #[test]
 fn none_and_all() {
     let none = resolve("--faults none --nodes 1 --clients 1").unwrap();
-    assert!(none.rounds.is_empty() && none.faults.is_empty());
+    assert!(!none.has_rounds() && none.faults.is_empty());
 
     for faults in ["all", "swarm"] {
         let refusal = resolve(&format!("--faults {faults} --nodes 1")).unwrap_err();
@@ -85,21 +97,11 @@ fn none_and_all() {
 }
 
 #[test]
-fn a_run_opens_with_every_class() {
-    let plan = resolve("--faults all --time 15s --election 300ms").unwrap();
-    let opening = plan.rounds[1..=plan.faults.len() + 1].iter();
-    let mut classes = Vec::from_iter(opening.flat_map(|round| round.schedule.classes()));
-    classes.sort_unstable();
-    classes.dedup();
-    assert_eq!(classes, plan.faults);
-}
-
-#[test]
-fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
+fn a_run_of_all_with_time_for_many_elections_has_fast_rounds() {
     let mut leases = Vec::new();
     for seed in 0..12 {
         let mut plan = resolve(&format!("--faults all --seed {seed}")).unwrap();
-        assert!(plan.schedule.entries.is_empty() && plan.rounds.len() > 40);
+        assert!(plan.schedule.entries.is_empty() && plan.draws_rounds());
         // 45 ms is the fastest election timeout of the reference cluster.
         assert!(plan.election.as_millis() == 45 && plan.varies_snapshots);
         assert!(plan.faults.iter().any(|class| class == "message"));
@@ -109,7 +111,7 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
         plan.check().unwrap();
 
-        plan.rounds[0].schedule.entries[0].same_as = Some(99);
+        plan.replayed = vec![round_of(json!({"fault": "kill", "target": "one", "same_as": 99}))];
         assert!(plan.check().is_err(), "no entry has the id 99");
     }
 
@@ -253,8 +255,7 @@ fn what_is_wrong_is_said() {
 #[test]
 fn a_schedule_comes_back_from_a_file() {
     let mut drawn = resolve("--faults kill --time 20s").unwrap();
-    let rounds = std::mem::take(&mut drawn.rounds);
-    let mut kill = rounds[0].schedule.entries[0].clone();
+    let mut kill = round_of(json!({"fault": "kill", "target": "one"})).schedule.entries.remove(0);
     kill.trigger = faults::Trigger::At { time: std::time::Duration::from_secs(5) };
     drawn.schedule.entries.push(kill);
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -263,11 +264,7 @@ fn a_schedule_comes_back_from_a_file() {
 
     let taken = resolve(&format!("--time 20s --schedule {path}")).unwrap();
     assert_eq!(
-        records::plan::PlanRecord {
-            pacing: drawn.pacing,
-            shares: drawn.shares.clone(),
-            ..taken.record
-        },
+        records::plan::PlanRecord { pacing: drawn.pacing, load: drawn.load, ..taken.record },
         drawn.record,
         "it is played as written"
     );
@@ -435,7 +432,7 @@ fn a_class_can_be_left_out_of_all_and_swarm() {
     for (seed, drawn) in (0..8).zip(["all", "swarm"].into_iter().cycle()) {
         let plan = resolve(&format!("--faults {drawn},-kill,-partition --seed {seed}")).unwrap();
         for class in ["kill", "partition"] {
-            assert!(plan.schedules().all(|schedule| !schedule.classes().contains(&class)));
+            assert!(plan.classes().all(|drawn| drawn != class));
             assert!(plan.omitted.iter().any(|omitted| omitted.fault == class));
         }
     }
@@ -455,8 +452,6 @@ fn a_swarm_is_some_of_all_by_the_seed() {
         assert!(
             !plan.faults.is_empty() && plan.faults.iter().all(|class| all.faults.contains(class))
         );
-        let classes = Vec::from_iter(plan.schedules().flat_map(faults::Schedule::classes));
-        assert!(plan.faults.iter().all(|class| classes.contains(&class.as_str())));
         assert!(plan.intensities.keys().all(|class| plan.faults.contains(class)));
         sizes.insert(plan.faults.len());
         intensities.extend(plan.intensities.values().copied());
@@ -469,7 +464,7 @@ fn a_swarm_is_some_of_all_by_the_seed() {
 #[test]
 fn rounds_keep_typed_flags_that_equal_the_defaults() {
     let plan = resolve("--faults all --rate 500 --timeout 500ms --snapshot-every 100").unwrap();
-    assert!(!plan.rounds.is_empty() && !plan.varies_snapshots);
+    assert!(plan.draws_rounds() && !plan.varies_snapshots);
     assert_eq!((plan.rate_per_second, plan.attempt.as_millis()), (500, 500));
 }
 
@@ -490,7 +485,7 @@ fn shards_change_the_defaults_and_add_their_faults() {
         (90, None),
         "shards have their own fastest election timeout, and no leases"
     );
-    assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
+    assert!(plan.playback().has_shards);
 
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), plan);
     plan.check().unwrap();
@@ -541,6 +536,6 @@ fn what_cannot_work_with_shards_or_relays_is_refused_with_the_reason() {
         assert!(error.contains(reason), "{words}: {error}");
     }
     let mut plan = resolve("--shards 4 --faults membership").unwrap();
-    plan.rounds[0].schedule.entries[0].target = faults::Target::Minority;
+    plan.replayed = vec![round_of(json!({"fault": "membership", "target": "minority"}))];
     assert!(plan.check().unwrap_err().message.ends_with("leave only one at a time"));
 }

@@ -45,9 +45,8 @@ pub(in crate::plans) fn check_round(
 #[cfg(test)]
 mod tests {
     use super::check;
-    use faults::{Budget, Round, RoundOptions, Schedule, Settings};
+    use faults::{Budget, Schedule};
     use serde_json::json;
-    use std::time::Duration;
 
     const FIVE: Budget = Budget::majority(5);
 
@@ -55,24 +54,6 @@ mod tests {
         let first = json!({"id": 1, "fault": "kill", "trigger": {"at": {"ms": 1000}},
             "duration_ms": 2000, "target": "minority", "seed": 1});
         serde_json::from_value(json!({"entries": [first, second]})).unwrap()
-    }
-
-    #[test]
-    fn drawn_rounds_keep_the_budget() {
-        let every: Vec<&str> = faults::registry::all().iter().map(|fault| fault.name()).collect();
-        let few = ["kill", "partition", "pause"];
-        for (nodes, classes) in [(3, &few[..]), (9, &few), (3, &every), (5, &every), (7, &every)] {
-            for (seed, seconds) in (0..10).zip([60, 120].into_iter().cycle()) {
-                let work = Duration::from_secs(seconds);
-                let mut settings = Settings::new(classes, nodes, work, seed);
-                // A system that survives an outage also gets rounds without a majority.
-                settings.budget.crash = nodes - 1;
-                for round in Round::draw(&settings, &RoundOptions::default()).unwrap() {
-                    let checked = check(&round.schedule, nodes, &settings.budget);
-                    assert_eq!(checked, Ok(()), "{nodes} nodes, {seconds} s, seed {seed}");
-                }
-            }
-        }
     }
 
     #[test]

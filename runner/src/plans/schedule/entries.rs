@@ -64,7 +64,7 @@ pub(in crate::plans) fn find_fault(name: &str, flag: &str) -> Result<&'static dy
             let why = "`wipe` is no fair test: the system does not claim to survive the loss of a node's data";
             return Failure::usage(why).hint("a system file claims it with a table `[faults.wipe]`");
         }
-        let known: Vec<&str> = faults::registry::in_scope().into_iter().map(Fault::name).collect();
+        let known: Vec<&str> = faults::registry::in_scope().into_iter().map(|fault| fault.name()).collect();
         Failure::unknown_name("fault", name, flag, &known)
     })
 }

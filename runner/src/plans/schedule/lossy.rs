@@ -8,7 +8,7 @@ use crate::systems::System;
 use faults::Heal;
 
 impl Plan {
-    /// Changes every fault that holds links between nodes, so that the held messages are never delivered. Does nothing
+    /// Changes every written fault that holds links between nodes, so that the held messages are never delivered. Does nothing
     /// unless the system expects that.
     pub(in crate::plans) fn lose_held_messages(&mut self, system: &dyn System) {
         if !system.profile().faults.loses_messages {

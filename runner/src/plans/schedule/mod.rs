@@ -2,10 +2,10 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | `rounds`, `kinds` | draws the rounds, for each kind of node |
-//! | `outage`, `upgrade` | adds a crash of all nodes, and the steps of an upgrade |
+//! | `rounds`, `kinds` | prepares the rounds, for each kind of node |
+//! | `upgrade` | adds the steps of an upgrade |
 //! | `lossy` | makes partitions lose messages |
-//! | `pacing`, `moments` | says how the nemesis plays the rounds, and what it may add |
+//! | `pacing`, `moments` | says what the nemesis may draw, and how it plays the rounds |
 //! | `entries`, `budget` | checks entries by themselves, and against the claims of the system |
 
 pub(super) mod budget;
@@ -13,7 +13,6 @@ pub(super) mod entries;
 pub(super) mod kinds;
 mod lossy;
 mod moments;
-mod outage;
 pub(super) mod pacing;
 pub(super) mod rounds;
 pub(super) mod upgrade;

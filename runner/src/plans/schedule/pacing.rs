@@ -2,7 +2,7 @@
 
 use crate::plans::{Pacing, Plan, Request};
 use crate::systems::{Profile, System};
-use faults::Playback;
+use faults::{LoadLimits, Playback, Settings};
 use std::time::Duration;
 
 /// Returns the pacing of a run whose faults keep their times.
@@ -15,31 +15,49 @@ impl Plan {
     /// How long a run without `--time` may go on.
     pub const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
 
-    /// Returns the pacing in the form that the nemesis takes.
-    pub fn playback(&self) -> Playback {
-        let pacing = self.pacing;
-        Playback {
-            is_scaled: pacing.scales_rounds,
-            failover: pacing.failover,
-            fits_classes: pacing.fits_classes,
-            strikes_moments: pacing.strikes_moments,
-            explores: pacing.explores,
-            may_omit: pacing.may_omit,
-            keeps_rate: pacing.keeps_rate,
-            keeps_keys: pacing.keeps_keys,
-            keeps_spelling: pacing.keeps_spelling,
-            failover_limit: self.failover_limit(),
-            deadline: self.deadline,
-            is_whole_at_start: self.is_whole_at_start(),
-            ..Playback::default()
+    /// Returns what the nemesis may draw.
+    pub fn schedule_settings(&self) -> Settings {
+        Settings {
+            classes: self.drawn_classes().map(str::to_owned).collect(),
+            intensities: self.intensities.clone(),
+            nodes: self.nodes.into(),
+            budget: self.fault_budget,
+            kind: None,
+            kinds: self.classes_by_kind(),
+            work: self.time,
+            seed: self.seed.derive("schedule"),
         }
     }
 
-    /// Returns whether some load of the run may ask the clients for other spellings.
-    pub fn may_vary_spelling(&self) -> bool {
-        let entries = self.schedules().flat_map(|schedule| &schedule.entries);
-        let mut loads = entries.filter_map(faults::Entry::load_change);
-        self.pacing.explores || loads.any(|load| load.varies_spelling)
+    /// Returns what the nemesis must know to draw and play the rounds.
+    pub fn playback(&self) -> Playback {
+        let profile = self.system().profile();
+        // A user who names the classes asks for no test of durability.
+        let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= self.nodes.into();
+        let wants_outage = profile.faults.opens_with_outage || (is_durable && self.pacing.may_omit);
+        let limits =
+            LoadLimits { keeps_rate: self.load.keeps_rate, keeps_keys: self.load.keeps_keys };
+
+        Playback {
+            rounds: self.replayed.iter().chain(&self.rounds).cloned().collect(),
+            timed: self.timed_faults().to_vec(),
+            election: profile.nodes.takes_settings.then_some(self.election),
+            failover: self.pacing.failover,
+            failover_limit: self.failover_limit(),
+            deadline: self.deadline,
+            load: self.varies_load().then_some(limits),
+            strikes_moments: self.strikes_moments(),
+            tests_outage: wants_outage && self.nodes > 1,
+            spares_kinds: self.spares_kinds,
+            is_leaderless: self.pacing.is_leaderless,
+            is_whole_at_start: self.is_whole_at_start(),
+            has_leases: self
+                .workload()
+                .is_some_and(|workload| workload.functions().contains(&"renew")),
+            has_shards: self.shards.is_some(),
+            uses_udp: profile.uses_udp,
+            loses_messages: profile.faults.loses_messages,
+        }
     }
 
     /// Returns the length of the work that a progress bar shows at `elapsed`.
@@ -92,80 +110,39 @@ mod tests {
         ] {
             let mut plan = resolve(keys, words, 1);
             assert_eq!(plan.pacing.scales_rounds, is_scaled, "{keys} {words}");
-            assert!(plan.schedule.entries.is_empty(), "{keys} {words}");
-
-            let first = plan.rounds.iter().take(plan.faults.len() + 1);
-            let first: Vec<&str> = first.flat_map(|round| round.schedule.classes()).collect();
-            assert!(plan.faults.iter().all(|class| first.contains(&class.as_str())), "{first:?}");
+            assert!(plan.draws_rounds(), "{keys} {words}");
 
             let text = serde_json::to_string(&plan).unwrap();
             assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
             assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys} {words}");
         }
 
-        assert!(resolve("", "--faults none", 1).rounds.is_empty());
+        assert!(!resolve("", "--faults none", 1).has_rounds());
     }
 
     #[test]
-    fn a_single_run_explores_after_one_minute_or_with_named_classes_after_three() {
-        for (faults, seconds) in [("all", 60), ("partition,kill", 180)] {
-            let explores = |seconds: u32| {
-                resolve("", &format!("--faults {faults} --time {seconds}s"), 1).pacing.explores
-            };
-            assert!(explores(seconds) && !explores(seconds - 1), "{faults}");
-        }
-    }
-
-    #[test]
-    fn a_word_among_the_faults_keeps_the_usual_spelling() {
-        for (faults, keeps_spelling) in [("all", false), ("all,-spelling", true)] {
-            let playback = resolve("", &format!("--faults {faults} --time 60s"), 1).playback();
-            assert_eq!((playback.explores, playback.keeps_spelling), (true, keeps_spelling));
-        }
-        assert_eq!(resolve("", "--faults kill,-spelling", 1).faults, ["kill"]);
-    }
-
-    #[test]
-    fn a_file_can_say_that_there_is_no_leader() {
-        let waits = |keys| {
-            let plan = resolve(keys, "--faults partition,pause --time 60s", 1);
-            plan.rounds.iter().any(|round| round.name == faults::Round::FAILOVER)
-        };
-        assert!(waits("") && !waits("failover = 'none'"));
-    }
-
-    #[test]
-    fn one_failover_takes_a_minority_only_if_the_system_claims_to_serve_without_it() {
-        let limit = "recovery_limit = '5s'";
-        for (keys, nodes, expected) in [
-            (limit, 5, vec![1]),
-            (limit, 7, vec![1]),
-            (limit, 3, vec![]),
-            (limit, 4, vec![]),
-            ("", 5, vec![]),
-            (&format!("{limit}\nsurvives = 1"), 5, vec![]),
-            (&format!("{limit}\nsurvives = 2"), 7, vec![]),
+    fn only_a_long_run_raises_the_rate_and_only_if_the_user_has_not_given_it() {
+        for (words, expected) in [
+            ("--time 19s", None),
+            ("--time 59s", Some(true)),
+            ("--time 60s", Some(false)),
+            ("--time 60s --rate 50", Some(true)),
         ] {
-            let mut plan = resolve(keys, &format!("--faults all --time 40s --nodes {nodes}"), 1);
-            assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys}");
-
-            let failovers =
-                plan.rounds.iter().filter(|round| round.name == faults::Round::FAILOVER);
-            let targets = failovers.map(|round| round.schedule.entries[0].target);
-            let wide = targets.enumerate().filter(|(_, target)| *target != faults::Target::Leader);
-            let places = Vec::from_iter(wide.map(|(place, _)| place));
-            assert_eq!(places, expected, "{keys}, {nodes} nodes");
+            let load = resolve("", &format!("--faults all {words}"), 1).playback().load;
+            assert_eq!(load.map(|limits| limits.keeps_rate), expected, "{words}");
         }
     }
 
-    /// A replay checks each round against the budget, with other code than the one that drew it.
     #[test]
-    fn scaled_rounds_can_be_replayed() {
-        for (seed, nodes) in (0..12).zip([3, 4, 5, 6].into_iter().cycle()) {
-            let keys = if seed % 3 == 0 { "survives = 1" } else { "" };
-            let mut plan = resolve(keys, &format!("--faults all --time 60s --nodes {nodes}"), seed);
-            assert!(plan.pacing.may_omit && plan.rounds.len() > 20);
-            assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "seed {seed}");
+    fn only_a_durable_system_must_survive_a_crash_of_all_nodes() {
+        for (keys, expected) in
+            [("durable = true", true), ("", false), ("durable = true\nnodes = 1", false)]
+        {
+            assert_eq!(
+                resolve(keys, "--faults kill", 1).playback().tests_outage,
+                expected,
+                "{keys}"
+            );
         }
     }
 }

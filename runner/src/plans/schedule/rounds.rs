@@ -1,15 +1,13 @@
-//! Draws the rounds of a run, and decides whether they are fast.
+//! Prepares the rounds of a run, and decides whether they are fast.
 //!
 //! The more elections a run has, the more bugs it finds. In fast rounds, nodes therefore get the shortest timeouts that
 //! their system offers, and the timing of faults and clients is scaled to match.
 
 use crate::plans::classes::is_drawn;
 use crate::plans::machines::Machines;
-use crate::plans::{Pacing, Plan, Request, choice};
+use crate::plans::{Plan, Request, choice};
 use crate::systems::{System, Timing};
-use faults::{
-    Entry, PartitionShape, Round, RoundOptions, Schedule, ScheduleError, Target, class_name,
-};
+use faults::{Round, Schedule, ScheduleError};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::time::Duration;
@@ -18,14 +16,8 @@ use std::time::Duration;
 const LEAST_CLASS_TIME: Duration = Duration::from_millis(400);
 /// The minimum length of a run in fast rounds, in election timeouts. It leaves time for one round per class.
 const LEAST_ELECTIONS: u32 = 300;
-/// The least length of a run of `all` or `swarm` that explores by itself.
-const EXPLORING_TIME: Duration = Duration::from_secs(60);
-/// The same for named classes. A user who names classes wants mostly their usual rounds.
-const NAMED_EXPLORING_TIME: Duration = Duration::from_secs(180);
-/// A shorter run of a cluster needs its time for the drawn rounds.
-pub(super) const STRIKING_TIME: Duration = Duration::from_secs(20);
-/// One in so many runs of a series is planned like a single run, so that the series also plays the drawn rounds.
-const PLAIN_EVERY: u64 = 4;
+/// A run of this length has time for rare states, which take many writes.
+const LONG_RUN: Duration = Duration::from_secs(60);
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
 /// The number of differently seeded variants of a schedule file. After that many rounds, the variants repeat.
@@ -53,31 +45,17 @@ pub(in crate::plans) fn timing(
     allows_fast_rounds.then_some(timing)
 }
 
-/// Returns whether a run explores, provided that it has room for strikes.
+/// Returns whether a run should make many writes: it is long, or one of a series.
 ///
-/// The drawn rounds were tuned on the bugs of the reference cluster, which alone has a `fastest_timing`. So it explores
-/// only in a series, where other runs play those rounds.
-pub(super) fn wants_to_explore(request: &Request, system: &dyn System, seed: Seed) -> bool {
-    let is_plain = seed.0 % PLAIN_EVERY == PLAIN_EVERY - 1;
-    let is_chosen = request.has_memory && !is_plain && request.time >= STRIKING_TIME;
-    let least = if is_drawn(request) { EXPLORING_TIME } else { NAMED_EXPLORING_TIME };
-    let is_tuned = system.profile().nodes.fastest_timing.is_some();
-    is_chosen || (request.time >= least && !is_tuned)
+/// The reference cluster, which alone has a `fastest_timing`, would miss its short timeouts at a higher rate.
+pub(super) fn seeks_rare_states(request: &Request, system: &dyn System) -> bool {
+    (request.time >= LONG_RUN || request.has_memory)
+        && system.profile().nodes.fastest_timing.is_none()
 }
 
 /// Returns the cluster sizes from which the seed chooses.
-pub(in crate::plans) fn sizes(request: &Request, system: &dyn System, seed: Seed) -> [u16; 6] {
-    let is_slow = system.profile().nodes.fastest_timing.is_none();
-    let prefers_few = is_slow && wants_to_explore(request, system, seed);
-    if prefers_few { choice::EXPLORING_SIZES } else { choice::SIZES }
-}
-
-/// Returns whether a fault cuts off, kills or pauses the leader.
-fn takes_leader_away(entry: &Entry) -> bool {
-    let is_stopped = [class_name::KILL, class_name::PAUSE].contains(&entry.fault.as_str());
-    let is_isolated =
-        entry.fault == class_name::PARTITION && entry.shape == Some(PartitionShape::Isolate);
-    entry.target == Target::Leader && (is_stopped || is_isolated)
+pub(in crate::plans) fn sizes(request: &Request, system: &dyn System) -> [u16; 6] {
+    if seeks_rare_states(request, system) { choice::SMALL_SIZES } else { choice::SIZES }
 }
 
 impl Plan {
@@ -107,7 +85,7 @@ impl Plan {
 
     /// Lets each node draw its own snapshot interval, unless the command line gives one.
     pub(in crate::plans) fn vary_snapshots(&mut self, request: &Request, system: &dyn System) {
-        if self.rounds.is_empty() || request.snapshot_every.is_some() {
+        if !self.has_rounds() || request.snapshot_every.is_some() {
             return;
         }
         // Snapshots grow during a run, so a long run takes them less often. A schedule file keeps the interval of a
@@ -119,20 +97,19 @@ impl Plan {
         self.varies_snapshots = usual.is_some();
     }
 
-    /// Draws the rounds. With `all` or `swarm`, a short time is no mistake of the user's.
-    pub(in crate::plans) fn draw_rounds(
+    /// Checks that rounds can be drawn, and decides how they are paced. With `all` or `swarm`, a short time is no
+    /// mistake of the user's.
+    pub(in crate::plans) fn prepare_rounds(
         &mut self,
         request: &Request,
         system: &dyn System,
-        is_fast: bool,
     ) -> Result<(), Failure> {
-        let may_omit = is_drawn(request);
-        let profile = system.profile();
         let classes = self.faults.len();
         if classes == 0 {
             return Ok(());
         }
 
+        let may_omit = is_drawn(request);
         let least = LEAST_CLASS_TIME * if may_omit { 1 } else { classes as u32 };
         self.make_room(least.max(Duration::from_secs(1)));
         if self.time < least {
@@ -140,43 +117,12 @@ impl Plan {
             return Err(Failure::usage(error.to_string()).hint("try a longer `--time`"));
         }
 
-        let scales_rounds = !profile.nodes.takes_settings && self.nodes > 1;
-        let options = RoundOptions {
-            election: profile.nodes.takes_settings.then_some(self.election),
-            is_leaderless: profile.is_leaderless,
-            has_shards: self.shards.is_some(),
-            uses_udp: profile.uses_udp,
-            skips_opening: is_fast,
-            shuffles_opening: wants_to_explore(request, system, self.seed),
-        };
-        self.rounds = Round::draw(&self.schedule_settings(), &options)
-            .map_err(|error| Failure::usage(error.to_string()))?;
-
-        if !is_fast {
-            self.pacing = Pacing { scales_rounds, may_omit, fits_classes: true, ..self.pacing };
-            self.widen_second_failover();
-        }
+        self.choose_kinds(request, system)?;
+        self.schedule_settings().check().map_err(|error| Failure::usage(error.to_string()))?;
+        self.pacing.may_omit = may_omit;
+        self.pacing.scales_rounds = !system.profile().nodes.takes_settings && self.nodes > 1;
+        self.limit_variation(request, system);
         Ok(())
-    }
-
-    /// Lets the second fault that takes the leader away take the largest minority, if the system claims to serve
-    /// without that within a limit. The first fault stays: a cluster that has just started need only survive one loss.
-    fn widen_second_failover(&mut self) {
-        let minority = Target::LeaderMinority.size(self.nodes.into());
-        // A minority of the nodes may be a majority of a shard.
-        let is_claimed = minority <= self.fault_budget.down && self.shards.is_none();
-        if minority < 2 || !is_claimed || self.failover_limit().is_none() {
-            return;
-        }
-
-        let rounds = self.rounds.iter_mut().map(|round| &mut round.schedule.entries[..]);
-        let mut failovers = rounds.filter_map(|entries| match entries {
-            [entry] if takes_leader_away(entry) => Some(entry),
-            _ => None,
-        });
-        if let Some(entry) = failovers.nth(1) {
-            entry.target = Target::LeaderMinority;
-        }
     }
 
     /// Adapts the settings that the command line does not specify to fast rounds.
@@ -205,13 +151,13 @@ impl Plan {
         let election = Some(self.system().profile().nodes.timing.election);
         let request = Request { election, ..request.clone() };
         let mut plan = Self::resolve_for(&request, self.seed, self.subject.clone())?;
-        plan.pacing.has_slower_timers = true;
+        plan.has_slower_timers = true;
         Ok(plan)
     }
 
     /// Returns whether the clients must keep up with rounds that last only a few election timeouts.
     pub fn has_brief_rounds(&self) -> bool {
-        !self.rounds.is_empty()
+        self.has_rounds()
             && self.known_profile().is_some_and(|profile| profile.nodes.takes_settings)
     }
 }
@@ -253,7 +199,7 @@ mod tests {
         assert_eq!((replay.heartbeat, replay.election), (usual.heartbeat, usual.election));
         assert_eq!(Some(replay.attempt), request.attempt, "the user has given it");
         assert_eq!((replay.seed, replay.nodes), (fast.seed, fast.nodes));
-        assert!(replay.pacing.has_slower_timers);
+        assert!(replay.has_slower_timers);
         assert!(!slower.has_shortened_timers(&request), "a run starts again only once");
     }
 }

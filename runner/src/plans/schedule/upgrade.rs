@@ -230,7 +230,7 @@ impl Plan {
                 .hint("try a longer `--time`"));
         }
 
-        self.faults.push(Upgrade.name().to_owned());
+        self.faults.push(faults::class_name::UPGRADE.to_owned());
         self.faults.sort_unstable();
         self.check_schedule().map_err(|failure| failure.within("`--upgrade-to`"))
     }
@@ -245,7 +245,7 @@ impl Plan {
         let count = if is_at_once { 1 } else { kind.nodes.len() };
         let mut step = Entry {
             id: 0,
-            fault: Upgrade.name().to_owned(),
+            fault: faults::class_name::UPGRADE.to_owned(),
             trigger: Trigger::At { time: Duration::ZERO },
             duration: DOWN_TIME,
             target,
@@ -264,9 +264,11 @@ impl Plan {
     /// Checks the variant and the steps of the upgrade, and records the versions as they are today.
     pub(in crate::plans) fn check_upgrade(&mut self, system: &dyn System) -> Result<(), Failure> {
         let entries = self.schedules().flat_map(|schedule| &schedule.entries);
-        let steps = Vec::from_iter(entries.filter(|entry| entry.fault == Upgrade.name()));
+        let steps =
+            Vec::from_iter(entries.filter(|entry| entry.fault == faults::class_name::UPGRADE));
         let Some(mut upgrade) = self.upgrade.clone() else {
-            let is_wanted = !steps.is_empty();
+            let is_wanted = self.faults.iter().any(|class| class == faults::class_name::UPGRADE)
+                || !steps.is_empty();
             let missing = Failure::usage("the fault `upgrade` needs a variant to upgrade to")
                 .hint("name it with `--upgrade-to`; `harness help upgrades`");
             return if is_wanted { Err(missing) } else { Ok(()) };
@@ -359,8 +361,8 @@ mod tests {
             let plan =
                 resolve(&format!("--upgrade-to format=2 --faults all --time 20s --{claims}"), seed)
                     .unwrap();
-            assert!(plan.rounds.iter().all(|round| !round.schedule.classes().contains(&"upgrade")));
-            assert!(!plan.rounds.is_empty() && plan.faults.contains(&"upgrade".to_owned()));
+            assert!(plan.drawn_classes().all(|class| class != "upgrade"));
+            assert!(plan.draws_rounds() && plan.faults.contains(&"upgrade".to_owned()));
             assert_eq!(plan.upgrade.as_ref().unwrap().versions, ["7", "7 (format=2)"]);
 
             let step = |entry: &faults::Entry| {

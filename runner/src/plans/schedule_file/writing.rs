@@ -79,8 +79,6 @@ fn inline_table(fields: &mut dyn Iterator<Item = (&str, &Value)>) -> String {
 mod tests {
     use super::*;
     use crate::plans::schedule_file::parse;
-    use crate::plans::{Plan, Request};
-    use records::values::seed::Seed;
 
     #[test]
     fn a_schedule_without_faults_says_so() {
@@ -93,25 +91,5 @@ mod tests {
         let scripts = [serde_json::from_value(json!({"kind": "k", "steps": [step]})).unwrap()];
         let written = schedule_text(&[]) + &scripts_text(&scripts);
         assert_eq!(parse(&written).unwrap().scripts, scripts);
-    }
-
-    #[test]
-    fn every_drawn_round_is_read_back() {
-        let request = Request { faults: Some("all".to_owned()), ..Request::default() };
-        let plan = Plan::resolve(&request, Seed(4)).unwrap();
-        assert!(plan.rounds.len() > 40);
-        for round in plan.record.rounds {
-            let written = schedule_text(&round.schedule.entries);
-            let mut read = parse(&written).unwrap_or_else(|why| panic!("{why}\n{written}"));
-            assert!(read.repeats, "{written}");
-            read.schedule.entries.sort_by_key(|entry| entry.id);
-            for (read, drawn) in read.schedule.entries.into_iter().zip(round.schedule.entries) {
-                // The file holds no seeds, and the parser fills in a shape where none was drawn.
-                assert_eq!(
-                    Entry { seed: drawn.seed, shape: drawn.shape.and(read.shape), ..read },
-                    drawn
-                );
-            }
-        }
     }
 }

@@ -185,7 +185,7 @@ impl DescribedSystem {
         let system = Self::new(file, description, variant, Some(project));
 
         let deleting = system.lifecycle.deleting_classes().next();
-        if let Some(class) = deleting.map(faults::Fault::name) {
+        if let Some(class) = deleting.map(|fault| faults::Fault::class(fault).name) {
             let why =
                 format!("`faults.{class}`: the harness cannot replace a container by a new one");
             return Err(unusable(file, &why));

@@ -5,9 +5,8 @@ use crate::verdicts::causes::advice::{self, cannot_matter};
 use crate::verdicts::checks::replicas::listed;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::{Check, ClassCounts, Doubt, Subject, Turn, Verdict, VerdictDocument};
-use faults::Round;
 use records::Observation;
-use records::plan::{Omission, OmissionCause, Pacing, PlanRecord};
+use records::plan::{Omission, OmissionCause, PlanRecord};
 use std::collections::BTreeMap;
 
 impl VerdictDocument {
@@ -39,16 +38,9 @@ pub(crate) fn requested_classes(
     let mut can_matter = plan.faults.clone();
     can_matter.retain(|class| !cannot_matter(class, injections, observations));
     // The run takes back its own choice. But nodes that fail over must talk to each other, so their silence is no excuse.
-    let is_own_choice = plan.pacing.may_omit || is_of_all(plan);
-    let is_taken_back = is_own_choice && plan.pacing.failover.is_none() && !can_matter.is_empty();
+    let is_taken_back =
+        plan.pacing.may_omit && plan.pacing.failover.is_none() && !can_matter.is_empty();
     if is_taken_back { can_matter } else { plan.faults.clone() }
-}
-
-/// Returns whether the plan was drawn for `--faults all`. Only these rounds can be fast, and then have no pacing.
-fn is_of_all(plan: &PlanRecord) -> bool {
-    let Pacing { may_omit, fits_classes, scales_rounds, .. } = plan.pacing;
-    let is_drawn = plan.rounds.iter().any(|round| round.name != Round::WRITTEN);
-    is_drawn && plan.swarm.is_empty() && (may_omit || !fits_classes && !scales_rounds)
 }
 
 /// Notes each requested class as tested, or adds a doubt. A run without operations has no `conditions`.
@@ -99,7 +91,8 @@ pub(super) fn count(check: &mut Check, plan: &PlanRecord) {
     let unchosen = plan.omitted.iter().filter(|class| class.is_left_to_other_seeds());
     check.details.left_to_other_seeds = unchosen.map(|class| class.fault.clone()).collect();
 
-    if is_of_all(plan) {
+    let is_of_all = plan.pacing.may_omit && plan.swarm.is_empty();
+    if is_of_all {
         let is_tested = |subject: &&Subject| {
             matches!(subject, Subject::Fault(_))
                 && check.doubts.iter().all(|doubt| doubt.subject() != Some(subject))

@@ -9,7 +9,7 @@ use crate::verdicts::causes::advice::MORE_WORK;
 use crate::verdicts::evidence::facts::{Facts, Injection, completed};
 use crate::verdicts::{Doubt, Subject, Turn};
 use checker::registers::Model;
-use faults::{Capability, Fault, OwnClass, Receipt, Round, Upgrade, registry};
+use faults::{Capability, OwnClass, Receipt, Upgrade, registry};
 use history::{Nanos, Operation};
 use records::plan::PlanRecord;
 use workloads::{Properties, api};
@@ -30,7 +30,7 @@ impl Condition {
     /// which always needs a [`Self::Survivor`].
     pub(super) fn of(class: &str) -> Self {
         match registry::by_name(class).map(|fault| (fault, fault.class().power)) {
-            _ if class == OwnClass::WIPE || class == Upgrade.name() => Self::Survivor,
+            _ if class == OwnClass::WIPE || class == faults::class_name::UPGRADE => Self::Survivor,
             Some((fault, _)) if fault.class().damages_files => Self::Survivor,
             Some((_, Capability::Membership)) => Self::Survivor,
             Some((_, Capability::Cut | Capability::Message | Capability::Clock)) => Self::Overlap,
@@ -70,9 +70,7 @@ impl<'a> Conditions<'a> {
     ///
     /// A schedule with an outage asks for a test of durability. Crashes of single nodes cannot stand in for it.
     pub(super) fn untested(&self, class: &str) -> Option<String> {
-        let is_written = self
-            .plan
-            .is_some_and(|plan| plan.rounds.iter().all(|round| round.name == Round::WRITTEN));
+        let is_written = self.plan.is_some_and(|plan| !plan.draws_rounds());
         let effective = self
             .facts
             .injections
@@ -181,14 +179,15 @@ impl<'a> Conditions<'a> {
         let steps = self
             .receipts
             .iter()
-            .filter(|receipt| receipt.fault == Upgrade.name() && receipt.effective);
+            .filter(|receipt| receipt.fault == faults::class_name::UPGRADE && receipt.effective);
         let (back, forth): (Vec<_>, Vec<_>) =
             steps.partition(|step| Upgrade::is_downgrade(&step.how));
         let upgraded = forth.iter().filter_map(|step| step.healed).min()?;
         let downgraded = back.iter().filter_map(|step| step.in_effect).max()?;
         let text = "no write was acknowledged between the upgrade and the downgrade";
-        (!self.writes.has_write(upgraded, downgraded))
-            .then(|| Doubt::untested(Subject::Fault(Upgrade.name().to_owned()), text, MORE_WORK))
+        (!self.writes.has_write(upgraded, downgraded)).then(|| {
+            Doubt::untested(Subject::Fault(faults::class_name::UPGRADE.to_owned()), text, MORE_WORK)
+        })
     }
 
     /// A replayed plan may have left out every class of `--faults all`.

@@ -4,7 +4,7 @@
 use super::add_summary;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, Doubt, Subject, Turn, Verdict};
-use faults::{Fault, Receipt, Upgrade};
+use faults::{Receipt, Upgrade};
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
@@ -20,7 +20,7 @@ pub(crate) struct VariantChange {
 }
 
 fn upgrades(receipts: &[Receipt]) -> impl Iterator<Item = &Receipt> {
-    receipts.iter().filter(|receipt| receipt.fault == Upgrade.name())
+    receipts.iter().filter(|receipt| receipt.fault == faults::class_name::UPGRADE)
 }
 
 /// Returns the changes that took effect, in order.
@@ -104,7 +104,8 @@ fn note_missing_nodes(
     let text = format!("not every node was {what}; missing: {names}");
     if left.iter().any(|node| plan.is_due_for_upgrade(*node)) {
         let remedy = "each step waits until the cluster has recovered; try a longer `--time`";
-        let doubt = Doubt::untested(Subject::Fault(Upgrade.name().to_owned()), text, remedy);
+        let doubt =
+            Doubt::untested(Subject::Fault(faults::class_name::UPGRADE.to_owned()), text, remedy);
         check.add_doubt(doubt.with_turn(Turn::Patience));
     } else {
         check.warnings.push(text);

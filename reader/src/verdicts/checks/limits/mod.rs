@@ -7,7 +7,7 @@ use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Doubt, Durability, Reason};
 use faults::disk::Limitation;
-use faults::{Capability, Clock, Fault, PowerLoss, Upgrade, registry};
+use faults::{Capability, registry};
 use history::{Nanos, NodeId};
 use records::limits::Limit;
 use records::logs::{LogFile, LogReader, cross_device, is_failed_leak_check};
@@ -268,7 +268,7 @@ pub fn can_fail_from_missing_file(check: &Check) -> bool {
 
 fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
     let follows = |fault: &Injection| {
-        fault.fault == PowerLoss.name()
+        fault.fault == faults::class_name::POWER_LOSS
             && contact.time <= fault.start
             && contact.node.is_none_or(|node| fault.nodes.contains(&node))
     };
@@ -335,7 +335,8 @@ fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 fn failed_leak_check(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let Crash { node, log, .. } = first_crash(&evidence.facts)?;
     let mut faults = evidence.facts.injections.iter();
-    let clock = faults.find(|fault| fault.fault == Clock.name() && fault.nodes.contains(&node))?;
+    let clock = faults
+        .find(|fault| fault.fault == faults::class_name::CLOCK && fault.nodes.contains(&node))?;
     let is_replaced =
         log.iter().any(|line| is_failed_leak_check(line)) && fatal_error::uncaught(log).is_none();
     let text = "LeakSanitizer does not work under a clock fault, and has replaced the exit status";
@@ -365,7 +366,7 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
             return None;
         };
         let is_its_upgrade = |step: &Injection| {
-            step.fault == Upgrade.name()
+            step.fault == faults::class_name::UPGRADE
                 && step.nodes.contains(node)
                 && (step.began..=step.start).contains(&observation.time)
         };

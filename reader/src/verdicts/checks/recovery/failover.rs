@@ -11,7 +11,6 @@ use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::{FailureKind, Finding};
 use crate::verdicts::{Check, CheckName, Doubt, Reason, Subject, Turn, Verdict, Violation};
-use faults::Round;
 use faults::class_name;
 use history::{Kind, NodeId};
 use records::event::Phase;
@@ -58,10 +57,10 @@ pub(in crate::verdicts) fn add_to(
                 describe(absence, silence)
             );
             // Without a limit, one failover is all that the system claims.
-            if is_seen && (plan.failover_limit().is_none() || !is_drawn(plan)) {
+            if is_seen && (plan.failover_limit().is_none() || !plan.draws_rounds()) {
                 check.warnings.push(format!("{text}; {}", review.remedy()));
             } else {
-                let turn = is_drawn(plan).then(|| Turn::Round(Some(class.clone())));
+                let turn = plan.draws_rounds().then(|| Turn::Round(Some(class.clone())));
                 check.add_doubt(Doubt { turn, ..Doubt::untested(subject, text, review.remedy()) });
             }
         }
@@ -92,10 +91,6 @@ pub(in crate::verdicts) fn add_to(
 /// Returns the case of a failover during a fault of this class.
 fn failover_in(class: &str) -> Subject {
     Subject::Case(format!("failover-in-{class}"))
-}
-
-fn is_drawn(plan: &PlanRecord) -> bool {
-    plan.rounds.iter().any(|round| round.name != Round::WRITTEN)
 }
 
 /// The absences of a run.
@@ -136,7 +131,7 @@ impl<'a> Review<'a> {
         let can_depose = |class: &String| {
             [class_name::PARTITION, class_name::KILL, class_name::PAUSE].contains(&class.as_str())
         };
-        is_drawn(self.plan) && self.plan.faults.iter().any(can_depose)
+        self.plan.draws_rounds() && self.plan.faults.iter().any(can_depose)
     }
 
     /// Returns the longest silence that lasted until its fault ended, unless other faults of its class have shown that
@@ -311,7 +306,7 @@ impl<'a> Review<'a> {
                 "state a `recovery_limit` in the system's file to make a longer silence invalid"
                     .to_owned()
             }
-            Some(limit) if is_drawn(self.plan) => {
+            Some(limit) if self.plan.draws_rounds() => {
                 let time = self.plan.time + limit * 5 / 2 + self.plan.deadline * 2;
                 let time = text(Duration::from_secs(time.as_secs()));
                 format!(

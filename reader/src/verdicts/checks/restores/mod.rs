@@ -26,7 +26,7 @@ use crate::verdicts::failures::Finding;
 use crate::verdicts::{Check, CheckName, Doubt, Explanation, Overlap, Subject, Verdict, Violation};
 use accesses::Accesses;
 use comparison::Comparison;
-use faults::{Fault, Receipt, Restore, RestoreOutcome};
+use faults::{Receipt, Restore, RestoreOutcome};
 use history::Nanos;
 use records::plan::workload::why_not_compared;
 use records::values::text::{and_more, capitalized, label, printable};
@@ -105,8 +105,10 @@ struct RestoreSummary {
 /// Compares the restored states with the history. Returns `None` if the run neither had nor needed the fault `restore`.
 pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check> {
     let restore_receipts: Vec<&Receipt> =
-        receipts.iter().filter(|receipt| receipt.fault == Restore.name()).collect();
-    if restore_receipts.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
+        receipts.iter().filter(|receipt| receipt.fault == faults::class_name::RESTORE).collect();
+    if restore_receipts.is_empty()
+        && !facts.requested.iter().any(|class| class == faults::class_name::RESTORE)
+    {
         return None;
     }
 

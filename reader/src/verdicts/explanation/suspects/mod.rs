@@ -7,7 +7,7 @@
 use super::circumstances::leader_at;
 use super::window::{Symptom, Window};
 use crate::verdicts::evidence::facts::Injection;
-use faults::{Fault, OwnClass, registry};
+use faults::{OwnClass, registry};
 use history::{Nanos, NodeId};
 use records::Observation;
 use std::cmp::Reverse;
@@ -215,7 +215,7 @@ impl Window {
 
 impl Harm {
     fn of(fault: &Injection) -> Self {
-        let drops_writes = [faults::PowerLoss.name(), faults::DiskError.name()];
+        let drops_writes = [faults::class_name::POWER_LOSS, faults::class_name::DISK_ERROR];
         let takes_down =
             registry::by_name(&fault.fault).is_some_and(|fault| fault.class().takes_down);
         if drops_writes.contains(&&*fault.fault) || damages_files(fault) {

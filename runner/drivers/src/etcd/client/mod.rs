@@ -18,7 +18,6 @@
 
 mod messages;
 mod objects;
-mod spellings;
 mod store;
 mod watch;
 
@@ -33,7 +32,6 @@ use history::NodeId;
 use recording::recorder::RevisionLog;
 use records::Revision;
 use serde_json::Value;
-use spellings::Spelling;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,7 +78,7 @@ pub struct EtcdClient {
     attempt: Duration,
     /// Whether to retry a write after a definite error.
     retries_writes: bool,
-    /// Whether the server is known to be etcd with its usual limits. Only then are ballast and other spellings sent.
+    /// Whether the server is known to be etcd with its usual limits. Only then is ballast sent.
     varies_requests: bool,
     /// Whether a member reported that the current target is the leader, and no attempt has failed since.
     located: bool,
@@ -258,9 +256,7 @@ impl KvClient for EtcdClient {
         let repeat = if reads { Repeat::Always } else { Repeat::IfRefused };
         let is_write = matches!(operation, KvOperation::Write { .. });
         let ballast = if is_write { self.take_ballast() } else { Vec::new() };
-        let spelling =
-            if self.varies_requests && ballast.is_empty() { Spelling::choose() } else { None };
-        let send = move |_, stub| send(stub, operation, ballast.clone(), spelling);
+        let send = move |_, stub| send(stub, operation, ballast.clone());
         Box::pin(self.perform(repeat, send))
     }
 
@@ -320,19 +316,15 @@ fn final_error(worst: Option<AttemptError>) -> ClientError {
 /// Makes one attempt of a key-value operation, and returns the answer with the revision that it showed. `ballast` holds
 /// extra requests, which a write carries along in one transaction.
 async fn send(
-    mut stub: Stub,
+    stub: Stub,
     operation: &KvOperation,
     ballast: Vec<RequestOp>,
-    spelling: Option<Spelling>,
 ) -> AttemptResult<KvAnswer> {
-    let Answer { answer, revision, wrote } = match spelling {
-        Some(spelling) => spelling.send(&mut stub, operation).await?,
-        None => send_as_usual(stub, operation, ballast).await?,
-    };
+    let Answer { answer, revision, wrote } = fetch_answer(stub, operation, ballast).await?;
     Ok((answer, SeenRevision::new(function(operation), operation.key(), revision, wrote)))
 }
 
-async fn send_as_usual(
+async fn fetch_answer(
     mut stub: Stub,
     operation: &KvOperation,
     ballast: Vec<RequestOp>,

@@ -15,7 +15,7 @@
 use super::connection::{Connection, Login, SqlError, within};
 use super::objects;
 use super::statements::{Transaction, store_ballast};
-use crate::{ballast, spelling};
+use crate::ballast;
 use history::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ pub(super) struct PostgresClient {
     asked: Option<NodeId>,
     /// Whether a pinned client reads on its own node even if that is a replica.
     reads_replicas: bool,
-    /// Whether the harness has set up the servers. Only then are ballast and other spellings sent.
+    /// Whether the harness has set up the servers. Only then is ballast sent.
     varies_requests: bool,
 }
 
@@ -106,12 +106,8 @@ impl PostgresClient {
         let mut session = routed.map_err(|error| before_commit(&error))?;
 
         let statements = async {
-            let execute = transaction.execute(&mut session.sql, self.isolation);
-            if !self.varies_requests {
-                return spelling::offer(None, execute).await;
-            }
-            let answer = execute.await?;
-            if transaction.writes() {
+            let answer = transaction.execute(&mut session.sql, self.isolation).await?;
+            if self.varies_requests && transaction.writes() {
                 store_ballast(&mut session.sql, ballast::take()).await?;
             }
             Ok(answer)

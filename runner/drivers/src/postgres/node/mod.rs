@@ -9,7 +9,7 @@ mod folder;
 use super::connection::{Connection, Login, USER, within};
 use super::probe::StatusProbe;
 use super::sandbox::{PASSWORD_VARIABLE, Sandbox};
-use super::{FIRST_PRIMARY, spellings, statements};
+use super::{FIRST_PRIMARY, schemas, statements};
 use failover::RoleChange;
 use faults::disk::Confined;
 use folder::DataFolder;
@@ -191,7 +191,7 @@ impl<'a> PostgresNode<'a> {
         self.run_program("initdb", &args, "").await?;
         Confined::entry(password.as_ref()).remove()?;
         let args = format!("--single -D {path} --exit_on_error=on --log_checkpoints=off {USER}");
-        let schema = spellings::schema_lines(&self.args.arguments, &statements::keyed_tables());
+        let schema = schemas::schema_lines(&self.args.arguments, &statements::keyed_tables());
         let tables = statements::schema() + &schema.map_err(io::Error::other)?;
         let set_up = tables + &statements::ballast_table() + DROP_TEMPLATES;
         self.run_program("postgres", &args, &set_up).await?;

@@ -2,19 +2,16 @@
 //!
 //! Each operation is one command, and only a master may answer it: a replica reads from its stale copy, and may keep
 //! a write to itself. A known replica gets no operation. A master may be demoted at any time, so a query of its role
-//! goes before each operation, in the same packet. `role` has these queries, `spellings` has other commands with
-//! the same meaning, and `wire` carries the commands.
+//! goes before each operation, in the same packet. `role` has these queries, and `wire` carries the commands.
 //!
 //! The workload `api` takes its commands from `offer`. Its reads, in `state`, are the only ones that a replica answers.
 
 mod offer;
 mod role;
-mod spellings;
 mod state;
 mod wire;
 
 use super::routing::{Call, Reply, RoutingClient, Transport, not_understood, unknown};
-use crate::spelling;
 use history::NodeId;
 use parking_lot::Mutex;
 use redis_protocol::resp2::types::OwnedFrame as Frame;
@@ -181,8 +178,6 @@ struct KnownServers {
     read_only: BTreeSet<SocketAddr>,
     /// The requests of the workload `api`.
     offer: Option<Value>,
-    /// The commands of other spellings that each server has.
-    spellings: BTreeMap<SocketAddr, Vec<&'static str>>,
 }
 
 /// Why no session was opened.
@@ -298,27 +293,6 @@ impl Commands {
         Ok(Reply::Done(self.servers.lock().offer.get_or_insert(offer).clone()))
     }
 
-    /// Returns the command to send in place of `usual`. A server that lacks `ROLE` may be a proxy, which could close the
-    /// connection at the question for its commands, so it gets the usual ones.
-    async fn spell(
-        &self,
-        session: &mut Session,
-        call: &Call<'_>,
-        usual: Command,
-    ) -> Result<Command, String> {
-        let is_plain_server = session.query == Some(RoleQuery::Role);
-        if !spelling::is_offered() || !is_plain_server || call.workload == api::NAME {
-            return Ok(usual);
-        }
-        if let Some(known) = self.servers.lock().spellings.get(&session.address) {
-            return Ok(spellings::respell(usual, known));
-        }
-        // The first operation at a server only learns which commands it has, and is sent as usual.
-        let known = spellings::fetch_known(&mut session.connection).await?;
-        self.servers.lock().spellings.insert(session.address, known);
-        Ok(usual)
-    }
-
     /// Waits until the replicas have everything that the operation has written or seen. Returns `None` if they confirm
     /// it, and otherwise the operation's indefinite error. `Err` means that the connection failed.
     async fn await_replicas(
@@ -384,17 +358,12 @@ impl Transport for Commands {
             return Ok(Reply::Redirect { to: master.clone(), is_key_moving: false });
         }
 
-        let operation = self.spell(session, call, operation).await?;
         let commands = if call.is_key_moving {
             vec![command(&["ASKING"]), operation]
         } else {
             vec![operation]
         };
         let answer = session.ask(commands).await?;
-        if has_code(&answer, "NOPERM") {
-            // A server also lists the commands that this user may not call.
-            self.servers.lock().spellings.insert(session.address, Vec::new());
-        }
 
         let role = match session.query {
             Some(_) => session.role.clone(),

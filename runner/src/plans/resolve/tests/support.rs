@@ -7,7 +7,7 @@ use crate::plans::machines::local;
 use crate::plans::schedule::{kinds, upgrade};
 use crate::systems::described::ClientKind;
 use crate::systems::{self, Selection, System};
-use faults::{Capability, Fault, OwnClass, Upgrade, registry};
+use faults::{Capability, Fault, OwnClass, registry};
 use std::fs;
 
 const INTRODUCTION: &str = "\
@@ -87,7 +87,7 @@ fn allowed(class: &str, system: &dyn System) -> Option<&'static dyn Fault> {
         check_profile(*fault, system).is_ok()
             && kinds::admit(*fault, &system.kinds(NODES)[0]).is_ok()
             && (!fault.class().needs_packets || local::can_use_packets(system))
-            && (class != Upgrade.name() || upgrade::has_variants(system))
+            && (class != faults::class_name::UPGRADE || upgrade::has_variants(system))
     })
 }
 

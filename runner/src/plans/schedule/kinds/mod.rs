@@ -1,13 +1,12 @@
 //! Fits faults to several kinds of node.
 //!
-//! Each kind counts as a cluster of its own, with its own budget. Its rounds are drawn as for such a cluster, and the
-//! kinds take turns. A schedule is checked in the same way, kind by kind.
+//! Each kind counts as a cluster of its own, with its own budget. Each round is drawn for one kind, as for
+//! such a cluster. A schedule is checked in the same way, kind by kind.
 
 use crate::plans::{Plan, Request};
 use crate::systems::{KindProfile, System};
-use faults::{ClientCut, Entry, Fault, NodeKind, PartitionShape, Round, Schedule};
+use faults::{Entry, Fault, NodeKind, PartitionShape, Schedule};
 use records::values::exit::Failure;
-use records::values::seed::Seed;
 
 /// Returns the kinds that drawn faults may hit: those of `--faults-on`, or else all.
 pub(in crate::plans) fn chosen(
@@ -59,7 +58,7 @@ pub(in crate::plans) fn admit_any(
 fn check_clients(class: &str, kind: &NodeKind, all: &[KindProfile]) -> Result<(), String> {
     let has_none =
         |profile: &KindProfile| profile.kind.name == kind.name && profile.ports.client.is_none();
-    match class == ClientCut.name() && all.iter().any(has_none) {
+    match class == faults::class_name::CLIENT_CUT && all.iter().any(has_none) {
         true => Err(format!("the kind `{}` has no clients to cut off", kind.name)),
         false => Ok(()),
     }
@@ -159,78 +158,38 @@ impl Plan {
         })
     }
 
-    /// Draws the rounds of each kind with `draw`, and lets the kinds take turns.
-    pub(in crate::plans) fn draw_for_kinds(
+    /// Notes the kinds that drawn faults hit: those of `--faults-on`, or else all, if a class of the run fits them.
+    pub(super) fn choose_kinds(
         &mut self,
-        kinds: &[NodeKind],
-        draw: impl Fn(&mut Self) -> Result<(), Failure>,
+        request: &Request,
+        system: &dyn System,
     ) -> Result<(), Failure> {
-        let whole = self.clone();
-        let mut rounds_by_kind = Vec::<Vec<Round>>::new();
-        for kind in kinds {
-            let Some(mut part) = whole.plan_of_kind(kind) else { continue };
-            draw(&mut part)?;
-
-            let has_failover_round =
-                rounds_by_kind.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
-            for round in &mut part.rounds {
-                round.schedule.entries.iter_mut().for_each(|entry| kind.adopt(entry));
-                // All rounds follow one failover time, so only one kind may measure it.
-                if round.name == Round::FAILOVER && has_failover_round {
-                    round.name = format!("{}-{}", kind.name, round.name);
-                }
-            }
-
-            // Keep the pacing of the first kind that scales its rounds. A kind with a single node
-            // does not scale them.
-            if !self.pacing.scales_rounds {
-                self.pacing = part.pacing;
-            }
-            rounds_by_kind.push(part.record.rounds);
+        if self.kinds.is_empty() {
+            return Ok(());
         }
-
-        self.rounds = interleave(&rounds_by_kind);
+        let mut kinds = chosen(request, system, self.nodes)?;
+        kinds.retain(|kind| !self.classes_of(kind).is_empty());
+        self.hit_kinds = kinds.into_iter().map(|kind| kind.name).collect();
+        self.spares_kinds = !request.faults_on.is_empty();
         Ok(())
     }
 
-    /// Returns this plan as if the nodes of `kind` were the whole cluster. `None` if no class of the plan can hit them.
-    fn plan_of_kind(&self, kind: &NodeKind) -> Option<Self> {
-        let mut part = self.clone();
-        part.faults.retain(|class| {
+    /// Returns each of several kinds, with the classes that are drawn for it.
+    pub fn classes_by_kind(&self) -> Vec<(NodeKind, Vec<String>)> {
+        let with_classes = |KindProfile { kind, .. }: &KindProfile| {
+            let is_hit = self.hit_kinds.contains(&kind.name);
+            (kind.clone(), if is_hit { self.classes_of(kind) } else { Vec::new() })
+        };
+        self.kinds.iter().map(with_classes).collect()
+    }
+
+    fn classes_of(&self, kind: &NodeKind) -> Vec<String> {
+        let fits = |class: &&str| {
             faults::registry::by_name(class).is_some_and(|fault| admit(fault, kind).is_ok())
                 && check_clients(class, kind, &self.kinds).is_ok()
-        });
-        if part.faults.is_empty() {
-            return None;
-        }
-        part.nodes = kind.nodes.len() as u16;
-        part.fault_budget = kind.budget;
-        part.seed = Seed(self.seed.derive(&kind.name));
-        part.kinds = Vec::new();
-        Some(part)
+        };
+        self.drawn_classes().filter(fits).map(str::to_owned).collect()
     }
-
-    /// Keeps the faults that would hit all nodes to the first kind of `--faults-on`.
-    pub(in crate::plans) fn confine(&mut self, request: &Request) {
-        if self.kinds.is_empty() {
-            return;
-        }
-        let Some(name) = request.faults_on.first() else { return };
-        let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
-        for entry in entries.filter(|entry| entry.kind().is_none()) {
-            entry.set_kind(name);
-        }
-    }
-}
-
-/// Takes a round from each list in turn: `[a, b, c]` and `[x]` give `[a, x, b, c]`.
-fn interleave(lists: &[Vec<Round>]) -> Vec<Round> {
-    let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
-    let mut rounds = Vec::new();
-    for turn in 0..longest {
-        rounds.extend(lists.iter().filter_map(|list| list.get(turn)).cloned());
-    }
-    rounds
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use crate::plans::{Plan, Request};
 use records::values::seed::Seed;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 const FILE: &str = "name = 'db'\nabout = 'b'\nstart = ['sh']\nclient = ['sh']\nports.client = 1\nshared_network = true\n\
@@ -23,7 +22,7 @@ fn resolve(request: Request, schedule: Option<&str>, seed: u64) -> Result<Plan, 
 }
 
 #[test]
-fn drawn_faults_keep_the_budget_of_each_chosen_kind() {
+fn drawn_faults_hit_each_chosen_kind_that_may_lose_a_node() {
     let drawn = |kinds: &[&str], seed| {
         let faults_on = kinds.iter().map(|name| (*name).to_owned()).collect();
         resolve(Request { faults: Some("all".into()), faults_on, ..Request::default() }, None, seed)
@@ -32,9 +31,7 @@ fn drawn_faults_keep_the_budget_of_each_chosen_kind() {
     for seed in 0..4 {
         for (chosen, hit) in [(&[][..], &["db", "store"][..]), (&["store"], &["store"])] {
             let plan = drawn(chosen, seed).unwrap();
-            let entries = plan.schedules().flat_map(|schedule| &schedule.entries);
-            let kinds = BTreeSet::from_iter(entries.map(|entry| entry.kind().unwrap()));
-            assert_eq!(Vec::from_iter(kinds), hit);
+            assert_eq!(plan.hit_kinds, hit);
             assert_eq!(plan.watched_kind().unwrap().name, hit[0]);
         }
     }
@@ -104,11 +101,7 @@ fn an_upgrade_must_restart_a_kind_that_it_changes() {
 fn clients_are_cut_off_only_from_a_kind_that_has_some() {
     let request = || Request { faults: Some("client-cut".into()), ..Request::default() };
     let plan = resolve(request(), None, 1).unwrap();
-    assert!(
-        plan.schedules()
-            .flat_map(|schedule| &schedule.entries)
-            .all(|entry| entry.kind() == Some("db"))
-    );
+    assert_eq!(plan.hit_kinds, ["db"]);
 
     let named = resolve(Request { faults_on: vec!["store".into()], ..request() }, None, 1);
     let entry = "[[entry]]\nat = '1s'\nfor = '2s'\nfault = 'client-cut'\ntarget = 'n4'";

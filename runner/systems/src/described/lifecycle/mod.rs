@@ -336,7 +336,9 @@ impl Lifecycle {
             Some(kind) if self.description.kinds.len() > 1 => self.kind_uses(kind, "data"),
             _ => self.uses("data"),
         };
-        self.deleting_classes().find(|class| !uses_data(class.class().only_kind)).map(Fault::name)
+        self.deleting_classes()
+            .find(|class| !uses_data(class.class().only_kind))
+            .map(|fault| fault.class().name)
     }
 
     /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.
@@ -381,7 +383,7 @@ impl Lifecycle {
     }
 
     fn find_fault(&self, call: &CommandCall) -> Option<&OwnFault> {
-        self.description.own_faults.iter().find(|fault| fault.class.name() == call.class)
+        self.description.own_faults.iter().find(|fault| fault.class.class().name == call.class)
     }
 
     fn find_command(&self, call: &CommandCall) -> Option<&Command> {

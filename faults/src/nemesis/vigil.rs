@@ -8,16 +8,12 @@
 //! held too, until the other nodes have served during one.
 
 use super::Playback;
-use super::pacer::SHORTEST_MARGIN;
-use crate::class_name;
-use crate::entry::{Entry, Trigger, whole_milliseconds};
+use super::failover::SHORTEST_MARGIN;
+use crate::entry::whole_milliseconds;
 use crate::environment::{Environment, Receipt};
-use crate::nemesis::scope::Scope;
-use crate::network::shape::PartitionShape;
-use crate::schedule::Schedule;
-use crate::schedule::rounds::Round;
+use crate::schedule::{Round, Schedule};
 use crate::target::Target;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -35,7 +31,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// What a held fault takes from the cluster.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Loss {
+pub(super) enum Loss {
     /// The leader, by a fault of this class.
     Leader(String),
     /// The largest minority, by a fault of any class.
@@ -47,14 +43,12 @@ pub(super) struct Vigil {
     /// `None` if the system claims no limit, or once a silence has lasted for the whole limit.
     limit: Option<Duration>,
     deadline: Duration,
-    /// The drawn faults that take the leader away, each alone in its round, by their seeds.
-    losses: BTreeMap<u64, Loss>,
     /// The losses during which the other nodes have served.
     served: BTreeSet<Loss>,
     /// When the last fault ended. `None` while the cluster is whole from its start.
     disturbed: Option<Instant>,
     /// A round that met silence, and was too brief to prove anything.
-    suspect: Option<Schedule>,
+    suspect: Option<(Round, Loss)>,
     has_repeated: bool,
 }
 
@@ -72,42 +66,22 @@ pub(super) struct Hold {
 }
 
 impl Loss {
-    /// Returns `None` unless the fault cuts off, kills or pauses the leader at a fixed time.
-    fn of(entry: &Entry, environment: &dyn Environment) -> Option<Self> {
-        let is_clean = match entry.fault.as_str() {
-            class_name::PARTITION => entry.shape == Some(PartitionShape::Isolate),
-            class => [class_name::KILL, class_name::PAUSE].contains(&class),
-        };
-        if !is_clean || !matches!(entry.trigger, Trigger::At { .. }) {
-            return None;
-        }
-
-        let size = entry.target.size(Scope::of(entry, environment).nodes.len());
-        match entry.target {
-            Target::Leader => Some(Self::Leader(entry.fault.clone())),
-            // A minority of the nodes may be a majority of a shard.
-            Target::LeaderMinority if size > 1 && environment.shards().is_none() => {
-                Some(Self::Minority)
-            }
+    /// Returns `None` unless the round is a single fault that cuts off, kills or pauses the leader.
+    pub(super) fn of(round: &Round) -> Option<Self> {
+        match &round.schedule.entries[..] {
+            _ if round.name != Round::FAILOVER => None,
+            [entry] if entry.target == Target::LeaderMinority => Some(Self::Minority),
+            [entry] => Some(Self::Leader(entry.fault.clone())),
             _ => None,
         }
     }
 }
 
 impl Vigil {
-    pub(super) fn new(rounds: &[Round], playback: Playback, environment: &dyn Environment) -> Self {
-        let mut losses = BTreeMap::new();
-        for round in rounds.iter().filter(|round| round.name != Round::WRITTEN) {
-            if let [entry] = &round.schedule.entries[..]
-                && let Some(loss) = Loss::of(entry, environment)
-            {
-                losses.insert(entry.seed, loss);
-            }
-        }
+    pub(super) fn new(playback: &Playback) -> Self {
         Self {
             limit: playback.failover_limit,
             deadline: playback.deadline,
-            losses,
             served: BTreeSet::new(),
             disturbed: (!playback.is_whole_at_start).then(Instant::now),
             suspect: None,
@@ -120,12 +94,13 @@ impl Vigil {
     pub(super) fn hold(
         &self,
         schedule: &mut Schedule,
+        loss: Option<Loss>,
         is_measuring: bool,
         left: Duration,
     ) -> Option<Hold> {
         let limit = self.limit?;
         let [entry] = &mut schedule.entries[..] else { return None };
-        let loss = self.losses.get(&entry.seed)?.clone();
+        let loss = loss?;
         if !is_measuring && self.served.contains(&loss) {
             return None;
         }
@@ -155,7 +130,7 @@ impl Vigil {
     }
 
     /// Takes note of a round that has ended.
-    pub(super) fn learn(&mut self, hold: Option<Hold>, round: &Schedule, receipts: &[Receipt]) {
+    pub(super) fn learn(&mut self, hold: Option<Hold>, mut round: Round, receipts: &[Receipt]) {
         self.disturbed = Some(Instant::now());
         let (Some(hold), [receipt]) = (hold, receipts) else { return };
         if !receipt.effective {
@@ -169,25 +144,22 @@ impl Vigil {
             self.limit = None;
         } else if !self.has_repeated && self.suspect.is_none() {
             // The silence was too brief to prove anything. The round is repeated once, after a rest.
-            let mut suspect = round.clone();
-            suspect.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
+            round.schedule.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
             self.served.remove(&hold.loss);
-            self.suspect = Some(suspect);
+            self.suspect = Some((round, hold.loss));
         }
     }
 
     /// Rests until the cluster must be whole, and returns the round that met silence. Returns `None` at once if there
     /// is none, or if its proof would not end within `left`.
-    pub(super) async fn await_repetition(&mut self, left: Duration) -> Option<Schedule> {
+    pub(super) async fn await_repetition(&mut self, left: Duration) -> Option<Round> {
         let limit = self.limit?;
         let rest = with_slack(limit).saturating_sub(self.disturbed?.elapsed());
         let needed = rest + limit + self.deadline * 2;
-        let suspect = self.suspect.take_if(|_| needed <= left)?;
+        let (suspect, loss) = self.suspect.take_if(|_| needed <= left)?;
 
         self.has_repeated = true;
-        for loss in suspect.entries.iter().filter_map(|entry| self.losses.get(&entry.seed)) {
-            self.served.remove(loss);
-        }
+        self.served.remove(&loss);
         sleep(rest).await;
         Some(suspect)
     }

@@ -1,0 +1,398 @@
+//! Draws the next round of a run: one draw from one weighted table.
+//!
+//! The table has a row for each recipe and for each class, once for each kind of node. [`Generator::weight`] has all
+//! rules that change a weight. If a drawn row is impossible now, or does not fit into the time, another is drawn.
+//!
+//! Read `recipe` first, and then `recipes`. `builder` turns a row into faults, with the `times` of the system, within
+//! its `claims`, and aimed by `strikes`. Nothing here remembers earlier runs, except for the catalog of moments.
+
+mod builder;
+mod claims;
+mod recipe;
+mod recipes;
+mod strikes;
+mod times;
+
+use super::Playback;
+use super::failover::Failover;
+use crate::classes::registry;
+use crate::entry::{Entry, LoadChange, Trigger};
+use crate::environment::{Environment, Receipt};
+use crate::fault::Fault;
+use crate::random::Random;
+use crate::schedule::settings::{Intensity, Settings};
+use crate::schedule::{Round, Schedule};
+use crate::target::Target;
+use builder::{Builder, is_maintenance};
+use recipe::{Choice, Need, Recipe, Step, Work};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use strikes::Strikes;
+use times::Pace;
+
+const STREAM: u64 = 107;
+/// The factor for the weight of a row that has not been played.
+const UNPLAYED: u64 = 2;
+/// The factor for a row that the run owes, or that has an untested class.
+const OWED: u64 = 3;
+/// The further factor for such a row once the time is short, and twice for the first failover and the first outage.
+const URGENT: u64 = 1 << 24;
+/// The time that is kept for each untested class: a brief fault, and the recovery from it.
+const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
+/// The time is short once less is left than so many times what the run owes.
+const MARGIN: u32 = 2;
+/// A class is no longer owed after so many rounds of its own without an effect.
+const MOST_ATTEMPTS: u32 = 5;
+/// A round takes no more than a third of the run, or this time.
+const SHORT_ROUND: Duration = Duration::from_secs(3);
+/// The most classes in a theme. Most bugs need two or three things to meet.
+const THEME_SIZE: usize = 3;
+
+/// A row of the table.
+struct Row {
+    recipe: &'static Recipe,
+    /// The class of a row of [`recipes::ONE_CLASS`].
+    subject: Option<&'static dyn Fault>,
+    /// The index of the kind of node.
+    kind: usize,
+    /// The classes that each round of the row has.
+    classes: Vec<&'static str>,
+    is_played: bool,
+}
+
+pub(super) struct Generator<'a> {
+    /// The settings for each kind of node that faults may hit.
+    kinds: Vec<Settings>,
+    playback: &'a Playback,
+    environment: &'a dyn Environment,
+    table: Vec<Row>,
+    random: Random,
+    strikes: Strikes,
+    /// The classes that have had no effect, each with the number of its own rounds.
+    untested: BTreeMap<&'static str, u32>,
+    /// How many rounds each class has had after the planned time.
+    further_turns: BTreeMap<String, u32>,
+    pub(super) failover: Failover,
+}
+
+impl<'a> Generator<'a> {
+    pub(super) fn new(
+        settings: &Settings,
+        playback: &'a Playback,
+        environment: &'a dyn Environment,
+    ) -> Self {
+        let kinds = settings.of_each_kind();
+        let mut table = Vec::new();
+        for (kind, settings) in kinds.iter().enumerate() {
+            let row =
+                |recipe, subject, classes| Row { recipe, subject, kind, classes, is_played: false };
+            for recipe in
+                recipes::all().filter(|recipe| is_possible(recipe, settings, playback, environment))
+            {
+                // A crash of all nodes hits all kinds.
+                if recipe.name != Round::OUTAGE
+                    || table.iter().all(|row: &Row| row.recipe.name != Round::OUTAGE)
+                {
+                    table.push(row(recipe, None, certain_classes(recipe, settings)));
+                }
+            }
+            for fault in settings.faults().unwrap_or_default() {
+                table.push(row(&recipes::ONE_CLASS, Some(fault), vec![fault.name()]));
+            }
+        }
+
+        let measured_kind =
+            table.iter().find(|row| row.recipe.name == Round::FAILOVER).map(|row| &kinds[row.kind]);
+        Self {
+            failover: Failover::new(measured_kind, playback),
+            untested: table.iter().filter_map(|row| Some((row.subject?.name(), 0))).collect(),
+            kinds,
+            playback,
+            environment,
+            table,
+            random: Random::new(settings.seed, STREAM),
+            strikes: Strikes::default(),
+            further_turns: BTreeMap::new(),
+        }
+    }
+
+    /// Draws a round that ends within `left`. Returns `None` if no row fits.
+    pub(super) fn next(&mut self, left: Duration) -> Option<Round> {
+        let owed = self.untested.keys().filter(|class| self.owes_class(class)).count();
+        let owed =
+            owed + self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count() / 2;
+        let is_short = left < (TIME_PER_CLASS + self.failover.assumed()) * MARGIN * owed as u32;
+        let mut weights =
+            Vec::from_iter((0..self.table.len()).map(|place| self.weight(place, is_short)));
+
+        while weights.iter().any(|weight| *weight > 0) {
+            let place = self.random.weighted_index(weights.iter().copied());
+            weights[place] = 0;
+            let attempts =
+                self.table[place].subject.and_then(|fault| self.untested.get(fault.name()));
+            if let Some(round) =
+                self.play_row(place, attempts.map_or(1, |attempts| attempts + 1), left)
+            {
+                return Some(round);
+            }
+        }
+        None
+    }
+
+    /// Draws a round with `class` after the planned time. The rows with a single step take turns, and last ever longer.
+    pub(super) fn further(&mut self, class: &str, left: Duration) -> Option<Round> {
+        let turn =
+            *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
+        let is_single =
+            |row: &Row| row.classes == [class] && (row.recipe.is_owed || row.subject.is_some());
+        let mut places =
+            Vec::from_iter((0..self.table.len()).filter(|place| is_single(&self.table[*place])));
+        let skipped = (turn as usize - 1).checked_rem(places.len())?;
+        places.rotate_left(skipped);
+        places.into_iter().find_map(|place| self.play_row(place, turn, left))
+    }
+
+    /// Takes note of a round that has ended, whether it was drawn here or not.
+    pub(super) fn learn(&mut self, round: &Schedule, receipts: &[Receipt]) {
+        for receipt in receipts.iter().filter(|receipt| receipt.effective) {
+            self.untested.remove(receipt.fault.as_str());
+        }
+        self.strikes.learn(&round.entries, receipts);
+
+        let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
+        // A moment of a restart that does not come must not stay the least tried.
+        for aim in round.entries.iter().filter_map(Entry::aim).filter(|aim| aim.in_restart) {
+            aim.any_of
+                .iter()
+                .for_each(|moment| log.catalog.update(moment, |record| record.restarts += 1));
+        }
+        if self.playback.strikes_moments {
+            self.strikes.catalog.clone_from(&log.catalog);
+        }
+    }
+
+    /// Returns the weight of a row for the next draw. `is_short` says that the time is short for what the run owes.
+    fn weight(&self, place: usize, is_short: bool) -> u64 {
+        let row = &self.table[place];
+        let is_first_failover =
+            self.table.iter().position(|row| row.recipe.name == Round::FAILOVER) == Some(place);
+        if is_first_failover && self.failover.must_measure() {
+            return URGENT * URGENT;
+        }
+
+        if is_short && row.recipe.name == Round::OUTAGE && !row.is_played {
+            return URGENT * URGENT / 16;
+        }
+
+        let mut weight = row.recipe.weight;
+        if let Some(fault) = row.subject {
+            weight = weight * self.class_weight(fault) / 2;
+        }
+        if !row.is_played {
+            weight *= UNPLAYED;
+        }
+        let is_owed = row.recipe.is_owed && !row.is_played;
+        if is_owed || row.classes.iter().any(|class| self.owes_class(class)) {
+            weight *= if is_short { OWED * URGENT } else { OWED };
+        }
+        weight
+    }
+
+    /// Returns the weight of a class among the others.
+    fn class_weight(&self, fault: &dyn Fault) -> u64 {
+        // UDP does not hide the faults of single packets.
+        let is_core =
+            fault.class().is_core || (self.playback.uses_udp && fault.class().needs_packets);
+        let intensity = match self.kinds[0].intensities.get(fault.name()) {
+            Some(Intensity::Rare) => 1,
+            None | Some(Intensity::Usual) => 2,
+            Some(Intensity::Dense) => 8,
+        };
+        intensity * if is_core { 3 } else { 1 }
+    }
+
+    fn owes_class(&self, class: &str) -> bool {
+        self.untested.get(class).is_some_and(|attempts| *attempts < MOST_ATTEMPTS)
+    }
+
+    /// Returns a round of a row that ends within `left`, and notes it as played. A single fault lasts `attempt` times
+    /// as long as usual.
+    fn play_row(&mut self, place: usize, attempt: u32, left: Duration) -> Option<Round> {
+        let mut entries = self.draw_entries(place, attempt)?;
+        let Row { recipe, subject, kind, ref classes, .. } = self.table[place];
+        let settings = &self.kinds[kind];
+
+        if let [entry] = &mut entries[..] {
+            entry.duration *= attempt;
+            // In many systems only the leader dials, so a fault of the calls to it has nothing to act on.
+            let is_built_in = subject.is_some_and(|fault| !fault.class().is_own);
+            if is_built_in
+                && attempt.is_multiple_of(2)
+                && entry.target == Target::Leader
+                && settings.nodes > 1
+            {
+                entry.target = Target::Follower;
+            }
+        }
+        if settings.nodes == 1 {
+            rest_before(&mut entries);
+        }
+        let hits_all_kinds = recipe.need == Some(Need::Outage) && !self.playback.spares_kinds;
+        if let Some(kind) = settings.kind.as_ref().filter(|_| !hits_all_kinds) {
+            entries.iter_mut().for_each(|entry| kind.adopt(entry));
+        }
+
+        let name = subject.map_or(recipe.name, |fault| fault.name()).to_owned();
+        let mut round = Round { name, schedule: Schedule { entries } };
+        let is_measuring = self.failover.is_measured_by(&round);
+        if is_measuring {
+            round.schedule.entries[0].duration =
+                self.failover.longest_wait(settings.work.max(left));
+        }
+
+        // Each other class that is untested must still get its turn.
+        let others =
+            self.untested.keys().filter(|class| self.owes_class(class) && !classes.contains(class));
+        let others = others.count() as u32;
+        let is_first_outage = recipe.name == Round::OUTAGE && !self.table[place].is_played;
+        let is_needed =
+            classes.iter().any(|class| self.owes_class(class)) || attempt > 1 || is_first_outage;
+        let spare = left.saturating_sub(TIME_PER_CLASS * others);
+        let room = if is_needed { spare.max(left / (2 * others + 1)) } else { spare };
+
+        let may_be_cut = (is_measuring && self.failover.must_measure())
+            || (is_needed && subject.is_some())
+            || is_first_outage;
+        if let [entry] = &mut round.schedule.entries[..]
+            && (may_be_cut || is_measuring)
+        {
+            let least =
+                if may_be_cut { Duration::from_millis(1) } else { self.failover.assumed() * 3 / 2 };
+            entry.shorten(room);
+            if entry.duration < least {
+                return None;
+            }
+        } else if round.length() > room.min(SHORT_ROUND.max(settings.work.max(left) / 3)) {
+            return None;
+        }
+
+        self.table[place].is_played = true;
+        if let Some(attempts) = subject.and_then(|fault| self.untested.get_mut(fault.name())) {
+            *attempts += 1;
+        }
+        Some(round)
+    }
+
+    /// Draws the faults of a row, with the load of the clients.
+    fn draw_entries(&mut self, place: usize, attempt: u32) -> Option<Vec<Entry>> {
+        let Row { recipe, subject, kind, .. } = self.table[place];
+        let classes = subject.map_or_else(|| self.draw_theme(kind), |fault| vec![fault]);
+        // Other faults may keep a class from its first effect.
+        let is_plain =
+            attempt > 1 || subject.is_some_and(|fault| self.untested.contains_key(fault.name()));
+        let builder = Builder {
+            settings: &self.kinds[kind],
+            playback: self.playback,
+            environment: self.environment,
+            random: &mut self.random,
+            strikes: &self.strikes,
+            pace: Pace::new(recipe, self.failover.assumed(), self.playback.election),
+            classes,
+            entries: Vec::new(),
+            places: Vec::new(),
+        };
+        let mut entries = builder.build(recipe, is_plain)?;
+
+        // A class may need writes for its first effect, and a rebuilt node to show that it follows.
+        let needs_writes = entries.iter().any(|entry| {
+            self.untested.contains_key(entry.fault.as_str())
+                || registry::by_name(&entry.fault).is_some_and(claims::loses_files)
+        });
+        let load = match (recipe.load, self.playback.load) {
+            (Work::Heavy(mix), Some(limits)) => LoadChange::heavy(mix, limits),
+            (Work::Random, Some(limits)) => {
+                LoadChange::draw(&mut self.random, limits, needs_writes, self.failover.assumed())
+            }
+            (Work::Usual, _) | (_, None) => LoadChange::default(),
+        };
+        if load != LoadChange::default() {
+            entries.iter_mut().for_each(|entry| entry.set_load_change(Some(load)));
+        }
+        Some(entries)
+    }
+
+    /// Draws a few classes for one round. A class may be drawn twice.
+    fn draw_theme(&mut self, kind: usize) -> Vec<&'static dyn Fault> {
+        let faults = self.kinds[kind].faults().unwrap_or_default().into_iter();
+        let weighted = Vec::from_iter(faults.map(|fault| {
+            let factor = if self.owes_class(fault.name()) { OWED } else { 1 };
+            (self.class_weight(fault) * factor, fault)
+        }));
+        (0..THEME_SIZE).filter_map(|_| self.random.weighted(&weighted)).collect()
+    }
+}
+
+/// Returns whether a kind of node has what a recipe needs, and a class for each required step.
+fn is_possible(
+    recipe: &Recipe,
+    settings: &Settings,
+    playback: &Playback,
+    environment: &dyn Environment,
+) -> bool {
+    let has_leader = settings.nodes > 1 && !playback.is_leaderless;
+    let minority = Target::Minority.size(settings.nodes);
+    let has_need = recipe.need.is_none_or(|need| match need {
+        Need::Leader => has_leader,
+        // A minority of the nodes may be a majority of a shard.
+        Need::Minority => {
+            (2..=settings.budget.down).contains(&minority)
+                && playback.failover_limit.is_some()
+                && !playback.has_shards
+        }
+        Need::Outage => playback.tests_outage,
+        Need::Shutdown => environment.can_shut_down(),
+        Need::Leases => playback.has_leases,
+        Need::Raft => environment.messages().is_some_and(|messages| messages.reads_raft()),
+        Need::Shards => playback.has_shards,
+    });
+
+    let is_available = |step: &Step| !available_classes(step, settings).is_empty();
+    has_need && recipe.steps.iter().all(|step| step.chance.is_some() || is_available(step))
+}
+
+/// Returns the classes of the run from which a step chooses.
+fn available_classes(step: &Step, settings: &Settings) -> Vec<&'static str> {
+    let faults = settings.faults().unwrap_or_default().into_iter();
+    let is_role = step.target.is_some_and(|target| !matches!(target, Target::One | Target::All));
+    match step.class {
+        _ if is_role && settings.nodes == 1 => Vec::new(),
+        Choice::Class(name) => Vec::from_iter(settings.has(name).then_some(name)),
+        Choice::OneOf(steps) => {
+            steps.iter().flat_map(|(_, inner)| available_classes(inner, settings)).collect()
+        }
+        Choice::FirstOf(steps) => {
+            steps.iter().flat_map(|inner| available_classes(inner, settings)).take(1).collect()
+        }
+        Choice::Subject | Choice::Theme => faults.map(|fault| fault.name()).collect(),
+        Choice::Maintenance => {
+            faults.filter(|fault| is_maintenance(*fault)).map(|fault| fault.name()).collect()
+        }
+    }
+}
+
+/// Returns the classes that every round of a recipe has, unless a moment does not come.
+fn certain_classes(recipe: &Recipe, settings: &Settings) -> Vec<&'static str> {
+    let required = recipe.steps.iter().filter(|step| step.chance.is_none() && step.wait.is_none());
+    let choices = required.map(|step| available_classes(step, settings));
+    choices.filter_map(|classes| <[_; 1]>::try_from(classes).ok()).flatten().collect()
+}
+
+/// Delays a round by twice the length of its faults, because a single node serves nothing during most of them.
+fn rest_before(entries: &mut [Entry]) {
+    let ends = entries.iter().map(|entry| entry.trigger.latest() + entry.duration);
+    let start = entries.iter().map(|entry| entry.trigger.latest()).min().unwrap_or_default();
+    let rest = (ends.max().unwrap_or_default() - start) * 2;
+    for entry in entries {
+        entry.trigger = Trigger::At { time: entry.trigger.latest() + rest };
+    }
+}
