@@ -1,4 +1,4 @@
-# Scrapes three nodes that were started with `--listen-metrics`. docs/store/metrics.md explains the metrics and the alerts.
+# Scrapes three nodes that were started with `--listen-metrics`. cluster/docs/metrics.md explains the metrics and the alerts.
 global:
   # The alerts on lag look back 20 s, so this must not be more than 10 s.
   scrape_interval: 5s

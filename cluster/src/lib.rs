@@ -3,7 +3,7 @@
 //!
 //! One process is one node. It replicates a log to its peers, keeps its copy on its own disk, and
 //! applies the entries to a map of keys to values. Clients can connect to any node over gRPC
-//! ([`proto`], `docs/store/design.md`).
+//! ([`proto`], `cluster/docs/design.md`).
 //!
 //! | module | what it is | I/O |
 //! |---|---|---|

@@ -1,7 +1,7 @@
 //! The gRPC messages and services, generated from `proto/*.proto`, which describe every field.
 //!
 //! A client needs [`kv_client::KvClient`] (or [`admin_client::AdminClient`]), [`Request`] and
-//! [`Response`]. `docs/store/design.md` says which answers prove that an operation did or did not take
+//! [`Response`]. `cluster/docs/design.md` says which answers prove that an operation did or did not take
 //! effect.
 //!
 //! The generated code is checked in, because a protobuf compiler takes long to build.

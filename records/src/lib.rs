@@ -1,7 +1,7 @@
 //! What a run records: its folder, the lines of its files, and the events that it reports while it runs.
 //!
 //! A run folder is `results/<yyyymmdd-hhmmss>-<workload>-<seed>/`, and only [`RunFolder`] builds paths within it.
-//! `docs/reference/run-folder.md` explains each file to users. Folders are created exclusively, so two runs never share one, and
+//! `docs/reference/output.md` explains each file to users. Folders are created exclusively, so two runs never share one, and
 //! `latest` points at the newest. If the harness is killed at any moment, `harness check` can still judge the folder:
 //! JSON Lines files grow by whole lines, and whole documents are put in place by a rename.
 //!

@@ -132,6 +132,6 @@ pub struct Dependency {
     pub from: u64,
     /// The later operation.
     pub to: u64,
-    /// The kind of the dependency with its key, such as `rw x`. See `docs/reference/consistency.md`.
+    /// The kind of the dependency with its key, such as `rw x`. See `docs/reference/workloads.md`.
     pub why: String,
 }

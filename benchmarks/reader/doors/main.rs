@@ -3,7 +3,7 @@
 //!
 //! `cargo benchmark reader -- SEED` prints a table of processor times, with one column for each
 //! history: small and large, valid and with a stale read. A failing history includes its drawing.
-//! Each time is the median of five. Figures are in docs/internals/results.md.
+//! Each time is the median of five. Figures are in docs/start/evidence.md.
 
 mod files;
 mod library;

@@ -3,7 +3,7 @@
 //! A reader who wants to learn Raft can skip this layer. The [`raft`](crate::raft) core knows nothing
 //! of it, and it runs only on nodes that were started with `--shards`. Like the core, it has no I/O
 //! and no clock, so the same code runs in a node, in the simulator and in the model checker.
-//! `docs/store/shards.md` explains the design with diagrams.
+//! `cluster/docs/shards.md` explains the design with diagrams.
 //!
 //! * The *map* says which group holds which range. It is a value in the cluster's ordinary Raft
 //!   group, which every node follows. A node's map may be old. That is safe, because each group

@@ -1,4 +1,4 @@
-//! Follows `docs/store/operations.md`: its commands succeed in their order, and print what the page shows.
+//! Follows `cluster/docs/operations.md`: its commands succeed in their order, and print what the page shows.
 //!
 //! The ports are those of the page, on a loopback address that only this test uses. Clients get a long timeout, and
 //! are repeated until they print the right lines, as an operator would repeat them during an election.
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-const PAGE: &str = include_str!("../../../docs/store/operations.md");
+const PAGE: &str = include_str!("../../../cluster/docs/operations.md");
 
 /// The part of a shell that the page uses.
 struct Shell {

@@ -17,7 +17,7 @@ pub struct Manual(pub &'static [Page]);
 /// One page of the manual.
 pub struct Page {
     pub section: &'static str,
-    /// The path below `docs/`, without `.md`.
+    /// The path in the repository, without `.md`.
     pub path: &'static str,
     /// The word after `harness help` that shows the page.
     pub topic: &'static str,
@@ -76,7 +76,8 @@ impl Manual {
         let file = target.split('#').next().filter(|file| !file.is_empty())?;
 
         // A link is relative to the folder of its page.
-        let mut parts = vec!["docs", from.path.split('/').next()?];
+        let mut parts = Vec::from_iter(from.path.split('/'));
+        parts.pop();
         for part in file.split('/') {
             match part {
                 ".." => drop(parts.pop()),
@@ -84,7 +85,7 @@ impl Manual {
             }
         }
         let path = parts.join("/");
-        let page = self.0.iter().find(|page| path == format!("docs/{}.md", page.path));
+        let page = self.0.iter().find(|page| path == format!("{}.md", page.path));
         Some(page.map_or(path, |page| format!("`harness help {}`", page.topic)))
     }
 

@@ -8,15 +8,16 @@
 macro_rules! manual {
     () => {
         $crate::manual! {
-            "Start" in "start" {
+            "Start" in "docs/start" {
                 "first-server": "a tutorial: make Redis lose a write, and fix its settings";
                 "guide": "a run, its verdict, and the ways to test your system";
                 "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
                 "raft": "test your Raft store, from its .proto file to a fixed bug";
+                "playground" or "tutorial": "three Raft nodes to play with";
                 "bugs-found": "defects that the harness found in real servers";
                 "comparison": "when to use Jepsen, Elle, Porcupine or another tool";
             }
-            "Test your system" in "test" {
+            "Test your system" in "docs/test" {
                 "system-file": "describe how your servers start; several kinds of node";
                 "compose": "test what a compose file starts, unedited";
                 "claims": "what a system claims to survive, and which faults follow from that";
@@ -36,14 +37,14 @@ macro_rules! manual {
                 "hosts": "nodes on several hosts, through ssh";
                 "built-in": "test PostgreSQL, etcd, or programs written for Maelstrom";
             }
-            "Understand a failure" in "debug" {
+            "Understand a failure" in "docs/debug" {
                 "report" or "reports": "the report, the logs and the messages of a run";
                 "trust": "what a verdict proves, and how to check it";
                 "shrinking": "reduce a failure to a few faults, or replay it exactly";
                 "retest" or "fixed": "how `harness retest` tells a fix from luck";
                 "trouble": "why a run is unknown or refused";
             }
-            "Reference" in "reference" {
+            "Reference" in "docs/reference" {
                 "commands": "every command and flag";
                 "glossary": "the terms of these pages and of the output";
                 "support": "which fault works with which kind of system";
@@ -57,8 +58,7 @@ macro_rules! manual {
                 "run-folder": "the files of a run; limits of the simulation and on input";
                 "verdict": "the checks, and the fields of verdict.json and of `--json`";
             }
-            "Appendix: the bundled Raft store" in "store" {
-                "playground" or "tutorial": "three Raft nodes to play with";
+            "Appendix: the bundled Raft store" in "cluster/docs" {
                 "design": "the reference cluster: Raft, client protocol, disk";
                 "shards": "relays, shards and transactions across them";
                 "operations": "sizes, disks, members, upgrades, recovery";
@@ -66,15 +66,11 @@ macro_rules! manual {
                 "metrics": "metrics, readiness and alerts";
                 "scripting": "the JSON and the exit codes of `harness client`";
             }
-            "Appendix: internals, for contributors" in "internals" {
+            "Appendix: internals, for contributors" in "docs/internals" {
                 "results": "speed, bugs found, false alarms";
-                "architecture": "crates, data flow, and paths through the code";
-                "checker": "how a history is decided, and why to believe it";
                 "networks": "how packets and proxies connect the nodes";
-                "rounds": "how rounds of faults are drawn";
                 "nights": "how a night counts failures";
                 "failures": "how failures get their ids, and how shrink and retest decide";
-                "decisions": "design decisions and their reasons";
             }
         }
     };
@@ -84,7 +80,7 @@ macro_rules! manual {
             path: concat!($folder, "/", $file),
             topic: [$($topic,)? $file][0],
             about: $about,
-            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/", $folder, "/", $file, ".md")),
+            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $folder, "/", $file, ".md")),
         }),+),+])
     };
 }

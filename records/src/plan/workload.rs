@@ -82,7 +82,7 @@ pub fn by_name(name: &str) -> Option<&'static dyn Workload> {
 
 /// Refuses a model that is not defined for the workload.
 pub fn check_model(workload: &dyn Workload, model: Option<&str>) -> Result<(), Failure> {
-    let hint = "choose another `--consistency` or `--workload`; `harness help consistency` lists the promises";
+    let hint = "choose another `--consistency` or `--workload`; `harness help workloads` lists the promises";
     workloads::why_model_does_not_fit(workload, model)
         .map_or(Ok(()), |why| Err(Failure::usage(why).hint(hint)))
 }

@@ -1,4 +1,4 @@
-//! The metrics of a node, in the text format of Prometheus. `docs/store/metrics.md` lists them.
+//! The metrics of a node, in the text format of Prometheus. `cluster/docs/metrics.md` lists them.
 //!
 //! Only durations and errors are recorded when they happen (`requests`, and the log's
 //! [`SyncTimer`]). Everything else is read when a scrape asks for it: the state of Raft from the

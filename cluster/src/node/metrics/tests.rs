@@ -175,9 +175,9 @@ async fn requests_and_state_are_reported_and_documented() {
         assert!(value(&text, series) >= Some(1.0), "{series} in {text}");
     }
 
-    let page = include_str!("../../../../docs/store/metrics.md");
+    let page = include_str!("../../../docs/metrics.md");
     for name in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
-        assert!(page.contains(&format!("`{name}`")), "docs/store/metrics.md lacks {name}");
+        assert!(page.contains(&format!("`{name}`")), "cluster/docs/metrics.md lacks {name}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Prints the results of `harness client`, as text or as JSON. `docs/store/scripting.md` lists the fields.
+//! Prints the results of `harness client`, as text or as JSON. `cluster/docs/scripting.md` lists the fields.
 
 use reader::output::terminal::{to_stderr, to_stdout};
 use records::values::exit::{Exit, Failure};

@@ -221,7 +221,7 @@ mod tests {
     use crate::promise::tests::{Line, Line::Ok, history};
     use crate::{ExternalModel, all, by_name};
 
-    /// Returns operations with the answers that `docs/reference/histories.md` gives for a workload.
+    /// Returns operations with the answers that `docs/reference/workloads.md` gives for a workload.
     fn documented(workload: &str) -> Vec<Line> {
         let same = |f, value| Ok(f, value, value);
         let read = |value| Ok("read", "null", value);

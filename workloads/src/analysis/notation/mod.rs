@@ -64,7 +64,7 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
         hints.push(format!("`--absent {word}` if that answer stands for an absent value"));
     }
     hints.extend([
-        format!("record the operations as `harness help histories` shows them for `{name}`"),
+        format!("record the operations as `harness help workloads` shows them for `{name}`"),
         format!("`--workload {name}` if the system really gave these answers (then it is invalid)"),
     ]);
 
@@ -86,7 +86,7 @@ pub fn client_notation(workload: &dyn Workload, history: &History) -> Option<Not
         for_nothing(history).or_else(|| in_answers(history, &expected))?;
     let message = format!("the client program is probably wrong: {what}");
     let hints = vec![format!(
-        "convert the answers in the client program; `harness help histories` shows their forms for `{}`",
+        "convert the answers in the client program; `harness help workloads` shows their forms for `{}`",
         workload.name()
     )];
     let conflict = quote(example);
