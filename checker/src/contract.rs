@@ -14,6 +14,10 @@ pub(crate) const NO_ALGORITHM: &str = "this data type has no specialised algorit
 /// Only the two `describe` methods are required. The defaults of the other methods are correct for
 /// every specification, but slower. A history is split by key before it is checked. So if a spec
 /// has keys, its state is the state of a single key.
+///
+/// If an operation may have several right answers, implement two more methods.
+/// [`SequentialSpec::is_valid_step`] must accept each right answer. [`Spec::successors`] must list
+/// every state that a call without an answer may leave. `tests/library/guide/bag.rs` has an example.
 pub trait Spec:
     SequentialSpec<
         Op: Clone + Eq + Hash + Debug + Send + Sync,

@@ -32,8 +32,21 @@
 //! check(&Tickets(0), recorder.history()).assert_valid(); // a failure panics with a drawing
 //! ```
 //!
-//! The [built-in specs](specs) work with [`check`] too. The rest of this page describes the layer
-//! below it, which has limits, certificates and a counterexample for every key.
+//! | to | use |
+//! |---|---|
+//! | check a register, counter, queue, stack, set, list, lock or string | the built-in [`specs`] |
+//! | record a timeout, or a call that had no effect | [`OpenCall`] |
+//! | give the times of the calls yourself | [`Operation`] |
+//! | check independent keys in parallel | [`StateMachine::key`] |
+//! | allow several right answers | [`Spec`] |
+//! | limit the time, or read the verdict | [`check_within`], [`Report`] |
+//!
+//! The default feature `stateright` makes [`SequentialSpec`] the trait of the crate stateright, so
+//! one implementation serves both crates. With `default-features = false`, this crate declares an
+//! equal trait and builds much sooner.
+//!
+//! The rest of this page describes the layer below [`check`], which has limits, certificates and a
+//! counterexample for every key. [`calls`] converts a history for that layer.
 //!
 //! # Histories
 //!

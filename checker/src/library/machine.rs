@@ -13,6 +13,13 @@ use std::time::Duration;
 ///
 /// The value is the state of the object. Reports describe states, operations and answers with
 /// `Debug`. Every [`Spec`] is a state machine too, and keeps its faster algorithms.
+/// The state needs `Hash`, so use a `BTreeMap` in place of a `HashMap`.
+/// `tests/library/guide/semaphore.rs` has an example.
+///
+/// A step function is decided by a search, which is exponential in the number of calls that
+/// overlap. The search is fast if answers soon show the order of earlier calls. In a stack or a
+/// queue they do not, and a few hundred operations can be too many. Use the built-in
+/// [`specs`](crate::specs) for these types.
 pub trait StateMachine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// An operation with its arguments.
     type Op: Clone + Eq + Hash + Debug + Send + Sync;
@@ -23,12 +30,15 @@ pub trait StateMachine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Performs an operation, and returns the right answer. Must be deterministic.
     ///
     /// The check also tries orders that did not happen, so every operation may meet every state.
+    /// This method must not panic in any of them. If a call would wait, return an answer that no
+    /// real call gives.
     fn step(&mut self, op: &Self::Op) -> Self::Ret;
 
     /// Returns the key of an operation, if operations on different keys are independent.
     ///
-    /// Each key is then checked alone, from the initial state, which is much faster. If any
-    /// operation has no key, the history is not split.
+    /// The state is then that of one key. The keys are checked in parallel, each from the initial
+    /// state, which is much faster. If any operation has no key, such as one that counts the keys,
+    /// the history is not split, and the state must hold all keys.
     fn key(op: &Self::Op) -> Option<String> {
         let _ = op;
         None

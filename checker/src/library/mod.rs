@@ -19,9 +19,15 @@ use std::time::Duration;
 
 /// Checks whether a history is linearizable, starting in the state `spec`.
 ///
-/// The check ends at the first key that fails. It uses all cores and the default
-/// [`Limits`](crate::Limits), beyond which the verdict is unknown. A history without any answer
-/// shows nothing, so its verdict is unknown too.
+/// The check uses all cores, and ends at the first key that fails.
+///
+/// | [`Verdict`](crate::Verdict) | meaning |
+/// |---|---|
+/// | `Valid` | some order of the calls respects real time, and gives every recorded answer |
+/// | `Invalid` | no order does |
+/// | `Unknown` | no call has an answer, the spec panicked, or the search reached a limit |
+///
+/// The limits are the default [`Limits`](crate::Limits): two billion steps for one key, and 2 GiB.
 pub fn check<S: StateMachine>(
     spec: &S,
     history: impl IntoIterator<Item = Operation<S::Op, S::Ret>>,

@@ -8,6 +8,12 @@ use crate::{Answer, Call, SequentialSpec, sort};
 /// Times are ticks of any one clock. A call precedes another if it ended *before* the other
 /// started. At equal times, only the answered calls of one client keep their order, and only if
 /// they never overlap. Calls with equal starts must be listed in that order.
+///
+/// If clients change keys within one tick, the keys may have to be searched together, which can end
+/// as unknown. A finer clock avoids that.
+///
+/// A history is a `Vec<Operation>`. The fields are public, so you can filter a history, or print it
+/// as a table for `harness check`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<Op, Ret> {
     /// The caller.
@@ -37,8 +43,8 @@ impl<Op, Ret> Operation<Op, Ret> {
     }
 }
 
-/// Converts a history for [`linearizable`](crate::linearizable). The index of each call is its
-/// position in `history`.
+/// Converts a history for [`linearizable`](crate::linearizable), which takes other limits and can
+/// return the legal order that it found. The index of each call is its position in `history`.
 ///
 /// # Panics
 /// Panics if an operation ends before its start.

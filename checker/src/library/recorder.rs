@@ -11,6 +11,10 @@ use std::thread::{self, ThreadId};
 ///
 /// Each invocation and each completion is one tick. Each thread is one client. If the calls of a
 /// thread overlap, as those of asynchronous tasks do, the thread has as many clients as it needs.
+///
+/// A recorder reads no clock. So it also knows the order of events under a simulated clock, such as
+/// Tokio's paused one. It takes a lock before and after each call, which can hide a missing memory
+/// barrier in the code under test.
 #[derive(Debug)]
 pub struct Recorder<Op, Ret> {
     log: Mutex<Log<Op, Ret>>,
@@ -84,6 +88,8 @@ impl<Op, Ret> Default for Recorder<Op, Ret> {
 }
 
 /// A call that has started. If it is dropped, as in a panic, its outcome stays unknown.
+///
+/// Drop a call that has timed out. It may then take effect at any later time, or never.
 #[derive(Debug)]
 #[must_use = "a call that is not completed has an unknown outcome, and proves nothing"]
 pub struct OpenCall<'a, Op, Ret> {

@@ -7,8 +7,12 @@ use std::sync::LazyLock;
 
 /// The verdict on a history. Printing it shows the reason, with a drawing if the history is invalid.
 ///
-/// The counterexample is built when the report is first printed, which may take longer than the
-/// check.
+/// The drawing has a row for each call, with its client, such as `c0`. Of a long counterexample, it
+/// shows ten operations: the first impossible answer, the calls that mention its values, and the
+/// last calls before it.
+///
+/// The counterexample is built, and confirmed by a second search, when the report is first printed.
+/// That may take longer than the check. If the second search reaches its limit, the report says so.
 #[must_use = "a report fails no test by itself: call `assert_valid`"]
 pub struct Report {
     verdict: Verdict,

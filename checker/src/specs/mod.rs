@@ -1,4 +1,7 @@
 //! Sequential specifications for common data types, which all implement [`Spec`](crate::Spec).
+//!
+//! [`Keyed`](keyed::Keyed) makes a map of any of them. Give each call a value of its own: the fast
+//! algorithms need distinct values, and other histories are left to the search.
 
 pub mod counter;
 pub mod keyed;

@@ -21,16 +21,25 @@ pub enum Answer {
     /// A compare-and-set found another value.
     Mismatch,
     /// The system said that the operation did not happen and never will. The text is a short reason for the history.
-    /// `"unsupported"` means that the system lacks the operation.
+    /// `"unsupported"` means that the system lacks the operation, such as `cas` or `delete`.
     Refused(&'static str),
 }
 
 /// A blocking connection to one node. It has a thread of its own, and needs neither timeouts nor retries.
+///
+/// A client must call only the address that it is given. A call to an address that a node advertises would take the
+/// machine's default route.
+///
+/// If 200 clients are stuck in operations that have timed out, new clients cannot connect. So set a read timeout if
+/// your server drops requests.
 pub trait Client: 'static {
     /// Sends an operation once, and waits for its answer.
     ///
     /// # Errors
-    /// After an error, a timeout or a panic, the outcome is unknown, and this client is not used again.
+    /// After an error, a timeout or a panic, the outcome is unknown, and this client is not used again. A new client
+    /// connects, and the error goes to `clients.log`.
+    ///
+    /// After a panic, or an answer that does not fit the operation, the run cannot be valid. Use `?` instead of `unwrap`.
     fn invoke(&mut self, op: &Invocation) -> Result<Answer>;
 }
 

@@ -1,11 +1,27 @@
-//! Runs the harness from `cargo test`. `docs/test/cargo-test.md` has a complete example.
+//! Runs the harness from `cargo test`. `docs/test/rust.md` has a complete example.
 //!
 //! A [`Test`] names a system, a [`Client`] or [`AsyncClient`], a workload and faults. [`Test::run`] starts the nodes,
 //! injects the faults and returns an [`Outcome`], whose [`assert_valid`](Outcome::assert_valid) panics with the
-//! explanation of a violation.
+//! explanation of a violation. Tests can run in parallel.
+//!
+//! For operations of your own, see [`workloads`]. If no file can describe how your nodes start, see
+//! [`systems`](crate::systems).
+//!
+//! # Building
+//!
+//! The default features `postgres` and `reference` add two built-in systems: PostgreSQL and the bundled Raft store.
+//! `default-features = false` leaves them out.
+//!
+//! Your Cargo profile applies to this crate too, so the checker is slow in a debug build. For long histories, set
+//! `opt-level = 2` under `[profile.dev.package."*"]`.
+//!
+//! # Inside the process of a test
 //!
 //! A run is a guest in the process of the test. It installs no signal handler and no panic hook, prints nothing, and
-//! has its own threads and its own Tokio runtime. Its helper processes are the test's executable (`helper`).
+//! has its own threads and its own Tokio runtime. Its helper processes are the test's executable (`helper`), so this
+//! crate cannot be part of a dynamically loaded library.
+//!
+//! The commands `run --replay`, `shrink` and `check` cannot use code that exists only in a test.
 
 mod client;
 mod connection;
@@ -152,7 +168,7 @@ impl Test {
         })
     }
 
-    /// Sets how long a client may take for one operation, before its outcome counts as unknown.
+    /// Sets how long a client may take for one operation, before its outcome counts as unknown. The default is 500 ms.
     pub fn timeout(self, timeout: Duration) -> Self {
         self.configure(|request| request.attempt = Some(timeout))
     }
@@ -182,7 +198,7 @@ impl Test {
     }
 
     /// Executes the run, and blocks until everything that it started has ended. This may be called inside a Tokio
-    /// runtime too.
+    /// runtime too, but a client must not depend on tasks of the blocked thread.
     pub fn run(self) -> Outcome {
         // The test harness of Rust names each thread after its test.
         let thread = std::thread::current();
