@@ -69,7 +69,7 @@ impl ShownCommand {
 
 #[test]
 fn the_page_shows_the_files_of_the_example() {
-    assert_eq!(code_blocks(PAGE, "python"), [STORE, CLIENT]);
+    assert_eq!(code_blocks(PAGE, "python"), [CLIENT]);
     assert_eq!(code_blocks(PAGE, "toml")[0], SYSTEM);
     assert_eq!(code_blocks(PAGE, "diff"), [FIX]);
     assert_ne!(fixed_store(), STORE);
