@@ -1,7 +1,7 @@
 //! The flags of the commands that start many runs: `nightly`, `merge`, `hunt`, `shrink` and `retest`.
 
 use super::text;
-use clap::{Args, value_parser};
+use clap::{Arg, Args, value_parser};
 use reader::commands::cli::{OutputArgs, budget};
 use reader::commands::latest::LATEST;
 use records::values::duration;
@@ -36,6 +36,8 @@ const NIGHT_CODES: &str = "\
 Exit codes: 0 valid, 1 invalid, 2 unknown or incomplete, 130 interrupted, 254 unusable input, 255 nothing was judged.
 `harness help ci` describes the plan.";
 
+const NIGHT_JSON: &str = "Print the night's summary on stdout, as in night.json";
+
 /// The largest number of shards.
 const MAX_SHARDS: usize = 1_000;
 
@@ -66,9 +68,19 @@ fn shard(text: &str) -> Result<Shard, String> {
     }
 }
 
+/// Returns a function that replaces the help of `--json`, for a command that prints no verdict document.
+fn json_help(help: &'static str) -> impl FnOnce(Arg) -> Arg {
+    move |flag| flag.help(help).long_help(None)
+}
+
 /// `harness nightly`.
 #[derive(Clone, Debug, Args)]
-#[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
+#[command(
+    before_help = NIGHTLY_EXAMPLES,
+    mut_arg("json", json_help(NIGHT_JSON)),
+    after_help = NIGHT_CODES,
+    help_template = text::TEMPLATE,
+)]
 pub(crate) struct NightlyArgs {
     /// The systems, workloads and faults to run
     #[arg(value_name = "PLAN.toml")]
@@ -100,7 +112,12 @@ pub(crate) struct NightArgs {
 
 /// `harness merge`.
 #[derive(Clone, Debug, Args)]
-#[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
+#[command(
+    before_help = NIGHTLY_EXAMPLES,
+    mut_arg("json", json_help(NIGHT_JSON)),
+    after_help = NIGHT_CODES,
+    help_template = text::TEMPLATE,
+)]
 pub(crate) struct MergeArgs {
     /// The folders of the shards, or folders that contain them
     #[arg(value_name = "DIR", required = true)]
@@ -117,6 +134,7 @@ pub(crate) struct MergeArgs {
 #[derive(Clone, Debug, Args)]
 #[command(
     before_help = HUNT_EXAMPLES,
+    mut_arg("json", json_help("Print the table as JSON on stdout")),
     mut_arg("results", |flag| flag.default_value("results/hunts").help("The folder for the runs")),
     after_help = "The column `triggered` counts the runs in which the bug changed what a node did.\n\
         Exit codes: 0 every bug was found, 1 the correct cluster was judged invalid, 2 a bug was missed or a correct run is undecided.",
@@ -144,6 +162,7 @@ pub(crate) struct HuntArgs {
 #[derive(Clone, Debug, Args)]
 #[command(
     before_help = SHRINK_EXAMPLES,
+    mut_arg("json", json_help("Print the result of the search as JSON on stdout")),
     after_help = "Writes shrunk.toml, shrunk.md and causes.json into the run folder.\n\
         Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.\n\
         A failure on a crash state needs no schedule: only its rate is measured, and 0 means that it recurred.",
