@@ -4,7 +4,7 @@
 #   docker build --tag harness:local .
 #   docker run --rm --volume "$PWD/results:/work/results" harness:local run --faults partition,kill
 #
-# docs/reference/rights.md says which rights other systems need.
+# docs/test/platforms.md says which rights other systems need.
 FROM rust:1-bookworm AS build
 WORKDIR /source
 COPY . .

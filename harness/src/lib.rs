@@ -32,7 +32,7 @@
 //!     .assert_valid();
 //! ```
 //!
-//! `docs/test/cargo-test.md` has the whole example. A test needs only [`testing`], and [`systems`] if no file can describe
+//! `docs/test/rust.md` has the whole example. A test needs only [`testing`], and [`systems`] if no file can describe
 //! how its nodes start. The rest of this page is about the private parts.
 //!
 //! # Parts

@@ -79,7 +79,7 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
     let refuse =
         |why: &str| Failure::usage(format!("`--capture` needs the packet network, but {why}"));
     if let Some(why) = &plan.shared_network {
-        let hint = "`harness help rights` says what the packet network needs";
+        let hint = "`harness help platforms` says what the packet network needs";
         return Err(refuse(&format!("the nodes share this machine's network: {why}")).hint(hint));
     }
     if plan.system().profile().nodes.addressing == runner::systems::Addressing::Pairs {

@@ -199,18 +199,19 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         outline.built_in = None;
     }
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
+    let is_own_store = matches!(args.client, Language::Http | Language::Grpc | Language::Redis);
 
     // The files to write, and the page of `harness help` that explains them.
     let (mut files, help_page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
         (Some(name), _) if name == "raft" => (example(name)?.to_vec(), "raft"),
-        (Some(name), _) if name.ends_with("api") => (example(name)?.to_vec(), "api"),
+        (Some(name), _) if name.ends_with("api") => (example(name)?.to_vec(), "own-model"),
         (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "protocols"),
         (Some(name), _) => (example(name)?.to_vec(), "system-file"),
-        (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
-        (None, Some(_)) => (Vec::new(), "compose"),
+        (None, Some(_)) if needs_client => (client.files.clone(), "platforms"),
+        (None, Some(_)) => (Vec::new(), "platforms"),
         (None, None) if is_program => ([client.template, &client.files].concat(), "system-file"),
-        (None, None) if args.client == Language::Grpc => (client.template.to_vec(), "raft"),
+        (None, None) if is_own_store => (client.template.to_vec(), "your-store"),
         (None, None) => (client.template.to_vec(), "protocols"),
     };
 

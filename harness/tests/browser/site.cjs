@@ -15,7 +15,7 @@ const FILES = fs.readdirSync(SITE, { recursive: true });
 // toc.html is the sidebar for browsers without scripts.
 const PAGES = FILES.filter((file) => file.endsWith(".html") && !["toc.html", "404.html"].includes(file));
 // axe is too slow for every page. These pages have tables, highlighted code and a picture; the night checks all.
-const AUDITED = process.env.NIGHT === "1" ? PAGES : ["test/own-faults.html", "debug/report.html", "start/walkthrough.html"];
+const AUDITED = process.env.NIGHT === "1" ? PAGES : ["reference/faults.html", "debug/report.html", "start/walkthrough.html"];
 const browser = chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
 after(async () => (await browser).close());
 
@@ -61,7 +61,7 @@ test("the search finds a page, whose link shows an example", () => withTab("ligh
   await tab.click("#mdbook-search-toggle");
   await tab.fill("#mdbook-searchbar", "embedded store compactions");
   await tab.keyboard.press("End");
-  const result = tab.locator('#mdbook-searchresults a[href*="test/moments.html"]').first();
+  const result = tab.locator('#mdbook-searchresults a[href*="reference/disks.html"]').first();
   await result.waitFor();
   assert.deepEqual(await audit(tab), []);
   await result.click();

@@ -54,7 +54,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
 #[test]
 fn a_named_moment_is_struck_or_the_run_is_unknown() {
     let Some(place) = place() else { return };
-    let schedule = code_blocks(include_str!("../../../docs/test/moments.md"), "toml")[0];
+    let schedule = code_blocks(include_str!("../../../docs/reference/disks.md"), "toml")[0];
     let run =
         format!("run --system {EXAMPLES}/{STORE} --clients 2 --schedule moment.toml --fail-fast");
     place.file("moment.toml", schedule);

@@ -24,7 +24,7 @@ fn a_node_that_listens_everywhere_is_told_its_address() {
     let change = ["\"{address}\"", "\"0.0.0.0\""];
     let Some(left) = run(&place, change, "--time 5s") else { return };
     assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
-    for part in ["must listen on ", " only: on 0.0.0.0, ", "harness help networks"] {
+    for part in ["must listen on ", " only: on 0.0.0.0, ", "harness help platforms"] {
         assert!(left.stderr.contains(part), "{}", left.stderr);
     }
 }

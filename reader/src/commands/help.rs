@@ -1,4 +1,4 @@
-//! `harness help`: shows a page of `docs/` or the help of a command.
+//! `harness help`: shows a page of the manual or the help of a command.
 
 use super::cli::HelpArgs;
 use super::markdown::Renderer;
@@ -17,12 +17,21 @@ pub struct Manual(pub &'static [Page]);
 /// One page of the manual.
 pub struct Page {
     pub section: &'static str,
-    /// The path in the repository, without `.md`.
+    /// The path of the file in the repository.
     pub path: &'static str,
     /// The word after `harness help` that shows the page.
     pub topic: &'static str,
+    /// Further words that show the page, such as the subjects of its sections.
+    pub synonyms: &'static [&'static str],
     pub about: &'static str,
     pub text: &'static str,
+}
+
+impl Page {
+    /// Returns all words that show the page.
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        std::iter::once(self.topic).chain(self.synonyms.iter().copied())
+    }
 }
 
 impl Manual {
@@ -54,13 +63,15 @@ impl Manual {
             return Ok(command.render_long_help().to_string());
         }
 
-        let mut known: Vec<&str> = self.0.iter().map(|page| page.topic).collect();
+        let mut known: Vec<&str> = self.0.iter().flat_map(Page::names).collect();
         known.extend(commands(&cli));
         Err(Failure::unknown_name("topic", topic, "harness help", &known))
     }
 
+    /// Finds a page by one of its names, or by its path below `docs/`, such as `start/guide`.
     fn page(self, topic: &str) -> Option<&'static Page> {
-        self.0.iter().find(|page| page.path == topic || page.topic == topic)
+        let path = format!("docs/{topic}.md");
+        self.0.iter().find(|page| page.path == path || page.names().any(|name| name == topic))
     }
 
     /// Returns a page as plain text.
@@ -85,7 +96,7 @@ impl Manual {
             }
         }
         let path = parts.join("/");
-        let page = self.0.iter().find(|page| path == format!("{}.md", page.path));
+        let page = self.0.iter().find(|page| page.path == path);
         Some(page.map_or(path, |page| format!("`harness help {}`", page.topic)))
     }
 
@@ -129,9 +140,10 @@ mod tests {
                 .lines()
                 .find(|row| row.contains(&page.about[..page.about.len().min(40)]))
                 .unwrap();
-            // Both the name in the list and the path lead to the page.
-            for topic in [row.split_whitespace().next(), Some(page.path)] {
-                assert!(help(topic).unwrap() == page.text, "{topic:?} is not {}", page.path);
+            assert_eq!(row.split_whitespace().next(), Some(page.topic));
+            // This fails if two pages share a name.
+            for name in page.names() {
+                assert!(help(Some(name)).unwrap() == page.text, "{name} is not {}", page.path);
             }
         }
 
@@ -145,6 +157,23 @@ mod tests {
         assert!(help(Some("logs")).unwrap().contains("--verbose"));
         let failure = help(Some("claim")).unwrap_err();
         assert_eq!(failure.hints[0], "did you mean `claims`?");
+    }
+
+    #[test]
+    fn a_subject_leads_to_the_page_with_its_section() {
+        for (topic, heading) in [
+            ("tutorial", "# Tutorial: test Redis"),
+            ("start/guide", "## Exit codes"),
+            ("glossary", "## Terms"),
+            ("upgrades", "## Upgrades"),
+            ("assertions", "## Assertions"),
+            ("compose", "## Compose files"),
+            ("hosts", "## Hosts"),
+            ("moments", "## Moments"),
+            ("consistency", "## Consistency models"),
+        ] {
+            assert!(help(Some(topic)).unwrap().contains(heading), "{topic}");
+        }
     }
 
     #[test]
@@ -176,6 +205,7 @@ mod tests {
         for (target, shown, why) in [
             ("disks.md#limits", Some("`harness help disks`"), "a page in the same folder"),
             ("../debug/report.md", Some("`harness help reports`"), "`report` is a command"),
+            ("../../cluster/docs/shards.md", Some("`harness help shards`"), "a page beside code"),
             ("../../examples/raft", Some("examples/raft"), "a path in the repository"),
             ("#clocks", None, "the reader is on this page"),
         ] {
@@ -185,7 +215,8 @@ mod tests {
 
     #[test]
     fn the_help_and_the_site_list_every_page() {
-        let listed = Vec::from_iter(MANUAL.0.iter().map(|page| format!("{}.md", page.path)));
+        let listed =
+            Vec::from_iter(MANUAL.0.iter().filter_map(|page| page.path.strip_prefix("docs/")));
         let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs")).unwrap();
         let files = folders.flatten().flat_map(|folder| fs::read_dir(folder.path())).flatten();
         for path in files.map(|file| file.unwrap().path()) {

@@ -1,86 +1,112 @@
 //! The table of contents of the manual.
 
-/// Embeds the pages of `docs/` as a [`Manual`](crate::commands::help::Manual), in the order of `docs/SUMMARY.md`.
+/// Embeds the pages as a [`Manual`](crate::commands::help::Manual): those of `docs/` in the order of `docs/SUMMARY.md`,
+/// and then some that stand beside their code.
 ///
-/// Only the binaries expand this macro, so an edit of a page rebuilds no library. A page has a second name if a command
-/// has the name of its file.
+/// A row has the words that show a page after `harness help`, the page's file, and its subject. The list of pages has
+/// only the first word. No word may be the name of a command.
+///
+/// Only the binaries expand this macro, so an edit of a page rebuilds no library.
 #[macro_export]
 macro_rules! manual {
     () => {
         $crate::manual! {
-            "Start" in "docs/start" {
-                "first-server": "a tutorial: make Redis lose a write, and fix its settings";
-                "guide": "a run, its verdict, and the ways to test your system";
-                "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
-                "raft": "test your Raft store, from its .proto file to a fixed bug";
-                "playground" or "tutorial": "three Raft nodes to play with";
-                "bugs-found": "defects that the harness found in real servers";
-                "comparison": "when to use Jepsen, Elle, Porcupine or another tool";
+            "Start" {
+                "tutorial" | "first-server" in "docs/start/first-server.md":
+                    "make Redis lose a write, and fix its settings";
+                "your-store" in "docs/start/your-store.md":
+                    "test a store with HTTP, gRPC or Redis's protocol";
+                "guide" | "trust" | "glossary" in "docs/start/guide.md":
+                    "a run, its verdict, the exit codes and the terms";
+                "walkthrough" in "docs/start/walkthrough.md":
+                    "write a client for a small store, find its bug and fix it";
+                "raft" | "raft-rules" in "docs/start/raft.md":
+                    "the claims, faults and rules that expose mistakes in a Raft";
+                "simulator" in "docs/start/playground.md":
+                    "the playground with three Raft nodes, and the simulator";
+                "evidence" | "bugs-found" | "results" | "comparison" in "docs/start/evidence.md":
+                    "defects found, false alarms, speed, and other tools";
             }
-            "Test your system" in "docs/test" {
-                "system-file": "describe how your servers start; several kinds of node";
-                "compose": "test what a compose file starts, unedited";
-                "claims": "what a system claims to survive, and which faults follow from that";
-                "clients": "the client and the probe of a system of your own";
-                "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP; TLS";
-                "own-model": "operations of your own, checked by a small program in any language";
-                "api": "many requests without a model: an object at rest must stay the same";
-                "assertions": "your own programs and assertions as the workload";
-                "upgrades": "restart the nodes as another version, under load and faults";
-                "own-faults": "commands as faults, changes of members, a lost data folder";
-                "moments": "faults at a disk operation, a log line or a message; crash states";
-                "raft-rules": "Raft's rules, checked on the messages between nodes";
-                "ci": "GitHub, GitLab and cron; nights of many runs; known failures";
-                "green": "the rules by which a run and a night pass";
-                "cargo-test": "start a run from `cargo test`";
-                "library": "check a concurrent data structure in a Rust test, without a cluster";
-                "hosts": "nodes on several hosts, through ssh";
-                "built-in": "test PostgreSQL, etcd, or programs written for Maelstrom";
+            "Test your system" {
+                "system-file" | "system-keys" | "upgrades" in "docs/test/system-file.md":
+                    "how your servers start: every key and placeholder; upgrades";
+                "claims" in "docs/test/claims.md":
+                    "what a system claims: durability, recovery, failover";
+                "clients" in "docs/test/clients.md":
+                    "the client and the probe of a system of your own";
+                "protocols" | "built-in" in "docs/test/protocols.md":
+                    "built-in clients, TLS; PostgreSQL, etcd and Maelstrom";
+                "own-model" | "api" | "assertions" in "docs/test/own-model.md":
+                    "your own operations: models, whole APIs, programs, assertions";
+                "platforms" | "rights" | "networks" | "compose" | "hosts" in "docs/test/platforms.md":
+                    "rights, networks, compose files and several hosts";
+                "rust" | "cargo-test" | "library" in "docs/test/rust.md":
+                    "test a server or a data structure from `cargo test`";
+                "ci" | "green" | "nights" in "docs/test/ci.md":
+                    "GitHub, GitLab and cron; nights; known failures";
             }
-            "Understand a failure" in "docs/debug" {
-                "report" or "reports": "the report, the logs and the messages of a run";
-                "trust": "what a verdict proves, and how to check it";
-                "shrinking": "reduce a failure to a few faults, or replay it exactly";
-                "retest" or "fixed": "how `harness retest` tells a fix from luck";
-                "trouble": "why a run is unknown or refused";
+            "Understand a failure" {
+                "reports" | "trouble" in "docs/debug/report.md":
+                    "read a failed or unknown run: proof, report, logs";
+                "shrinking" | "fixed" in "docs/debug/shrinking.md":
+                    "shrink a failure, replay it, and tell a fix from luck";
             }
-            "Reference" in "docs/reference" {
-                "commands": "every command and flag";
-                "glossary": "the terms of these pages and of the output";
-                "support": "which fault works with which kind of system";
-                "rights": "what needs root, user namespaces or Docker";
-                "faults": "every class of faults, with its options and evidence";
-                "schedules": "write a schedule of faults";
-                "disks": "what a power loss keeps and loses; what the harness may delete";
-                "histories": "the format of a history, and the operations of each workload";
-                "consistency": "consistency models, isolation levels and delivery guarantees";
-                "system-keys": "every key and placeholder of a system file";
-                "run-folder": "the files of a run; limits of the simulation and on input";
-                "verdict": "the checks, and the fields of verdict.json and of `--json`";
+            "Reference" {
+                "commands" in "docs/reference/commands.md":
+                    "the commands and their flags";
+                "faults" | "own-faults" in "docs/reference/faults.md":
+                    "every class of faults, and faults of your own";
+                "support" in "docs/reference/support.md":
+                    "which fault works with which kind of system";
+                "schedules" in "docs/reference/schedules.md":
+                    "write a schedule of faults";
+                "disks" | "moments" in "docs/reference/disks.md":
+                    "what survives a power loss; moments and crash states";
+                "workloads" | "consistency" in "docs/reference/workloads.md":
+                    "operations, consistency models and isolation levels";
+                "histories" in "docs/reference/histories.md":
+                    "the formats that `harness check` reads";
+                "output" | "run-folder" | "verdict" in "docs/reference/output.md":
+                    "the files of a run, checks, JSON, codes, secrets and limits";
             }
-            "Appendix: the bundled Raft store" in "cluster/docs" {
-                "design": "the reference cluster: Raft, client protocol, disk";
-                "shards": "relays, shards and transactions across them";
-                "operations": "sizes, disks, members, upgrades, recovery";
-                "backups": "back up and restore the store";
-                "metrics": "metrics, readiness and alerts";
-                "scripting": "the JSON and the exit codes of `harness client`";
+            "Appendix: the bundled Raft store" {
+                "design" in "cluster/docs/design.md":
+                    "the design and the client protocol";
+                "store-commands" in "cluster/docs/commands.md":
+                    "the store's commands and their flags";
+                "shards" in "cluster/docs/shards.md":
+                    "relays, shards and transactions across them";
+                "operations" in "cluster/docs/operations.md":
+                    "sizes, disks, members, upgrades, recovery";
+                "backups" in "cluster/docs/backups.md":
+                    "back up and restore the store";
+                "metrics" in "cluster/docs/metrics.md":
+                    "metrics, readiness and alerts";
+                "scripting" in "cluster/docs/scripting.md":
+                    "the JSON and the exit codes of `harness client`";
             }
-            "Appendix: internals, for contributors" in "docs/internals" {
-                "results": "speed, bugs found, false alarms";
-                "networks": "how packets and proxies connect the nodes";
-                "nights": "how a night counts failures";
-                "failures": "how failures get their ids, and how shrink and retest decide";
+            "Appendix: for contributors" {
+                "architecture" in "harness/docs/architecture.md":
+                    "crates, data flow, and paths through the code";
+                "checker" in "checker/DESIGN.md":
+                    "how a history is decided, and why to believe it";
+                "rounds" in "faults/DESIGN.md":
+                    "how random faults are chosen";
+                "failures" in "harness/docs/failures.md":
+                    "how failures are named, counted, shrunk and retested";
+                "decisions" in "harness/docs/decisions.md":
+                    "design decisions and their reasons";
             }
         }
     };
-    ($($title:literal in $folder:literal { $($file:literal $(or $topic:literal)?: $about:literal;)+ })+) => {
+    ($($title:literal { $($topic:literal $(| $synonym:literal)* in $path:literal: $about:literal;)+ })+) => {
         $crate::commands::help::Manual(&[$($($crate::commands::help::Page {
             section: $title,
-            path: concat!($folder, "/", $file),
-            topic: [$($topic,)? $file][0],
+            path: $path,
+            topic: $topic,
+            synonyms: &[$($synonym),*],
             about: $about,
-            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $folder, "/", $file, ".md")),
+            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $path)),
         }),+),+])
     };
 }

@@ -100,7 +100,7 @@ fn refuse_absent_command() -> Result<(), Failure> {
     .hint(format!(
         "then: `docker run --rm --volume \"$PWD/results:/work/results\" harness:local {typed} …`"
     ))
-    .hint("`harness help rights` says what each kind of fault needs in a container"))
+    .hint("`harness help platforms` says what each kind of fault needs in a container"))
 }
 
 fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {

@@ -234,7 +234,7 @@ pub(super) async fn workload(
 
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {
         Failure::usage(format!("workload `{PROGRAMS}` finds no test template to run in {place}: {why}"))
-            .hint("`harness help assertions` says how to name programs, and `harness help compose` how to add a client")
+            .hint("`harness help own-model` says how to name programs, and `harness help platforms` how to add a client")
     })?;
     if is_in_containers {
         await_setup(run, limit, std::future::pending()).await?;

@@ -29,7 +29,7 @@ const LEADER_LIMIT: Duration = Duration::from_secs(5);
 pub(crate) fn after_help() -> String {
     format!(
         "`harness client` reaches the nodes from another terminal. Type or pipe in:\n\n{}\n\
-         `harness help tutorial` has things to try.",
+         `harness help simulator` has things to try.",
         words::HELP
     )
 }

@@ -1,4 +1,4 @@
-//! `harness check` on every stored run. The fields are those of docs/reference/verdict.md.
+//! `harness check` on every stored run. The fields are those of docs/reference/verdict.schema.json.
 
 use super::{assert_expected, items, names, repository, row, sentences, unpack, unpack_runs};
 use crate::command::Place;

@@ -58,12 +58,10 @@ fn check(outcome: &Outcome, name: &str) -> Option<Verdict> {
 
 #[test]
 fn the_page_shows_the_tested_files() {
-    let page = std::fs::read_to_string("../docs/test/cargo-test.md").unwrap();
+    let page = std::fs::read_to_string("../docs/test/rust.md").unwrap();
     for file in [include_str!("example.rs"), include_str!("../../store.toml")] {
         assert!(page.contains(&format!("\n{file}```\n")), "the page lacks\n{file}");
     }
-    let workload = include_str!("tickets.rs");
-    assert!(page.contains(workload), "the page lacks\n{workload}");
 }
 
 #[test]

@@ -85,7 +85,7 @@ pub struct HistoryArgs {
     pub initial: Option<serde_json::Value>,
     /// What the system promises, instead of the header's, such as `serializable`
     ///
-    /// Without it, the strictest promise of the workload is judged. `harness help consistency` lists the weaker promises
+    /// Without it, the strictest promise of the workload is judged. `harness help workloads` lists the weaker promises
     /// of keys, transactions and queues.
     #[arg(long, value_name = "LEVEL", value_parser = consistency)]
     pub consistency: Option<String>,

@@ -30,7 +30,7 @@ pub fn exit_codes_and_files() -> String {
         text.push_str(&format!("  {:>3}  {}\n", exit.code(), exit.sentence()));
     }
     text.push_str(
-        "\nFiles, in results/<start>-<workload>-<seed>/ (see `harness help run-folder`):
+        "\nFiles, in results/<start>-<workload>-<seed>/ (see `harness help output`):
   plan.json              what was to be done; the same for the same seed
   deployment.json        ports, process ids, versions, the time of the start
   history.jsonl          what every client saw

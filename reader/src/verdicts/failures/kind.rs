@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use workloads::Rule;
 
-/// What kind of thing went wrong. `docs/reference/verdict.md` explains each kind under its code.
+/// What kind of thing went wrong. `docs/debug/report.md` explains each kind under its code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum FailureKind {

@@ -234,7 +234,7 @@ pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
         ),
         // A line that is too long is reported at this column.
         HistoryError::Event { column: LONGEST_LINE_BYTES, .. } => failure.hint(format!(
-            "a line may have {} MiB; `harness help run-folder` lists all limits",
+            "a line may have {} MiB; `harness help output` lists all limits",
             LONGEST_LINE_BYTES >> 20
         )),
         _ => failure,

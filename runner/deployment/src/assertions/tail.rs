@@ -20,9 +20,9 @@ const CHUNK_BYTES: usize = 64 << 10;
 const FIRST_LINE_LIMIT: Duration = Duration::from_millis(200);
 
 const OVERWRITTEN: &str = "its processes overwrote each other's assertions; use an SDK that appends to the file \
-    (`harness help assertions`)";
+    (`harness help own-model`)";
 const BUFFERED: &str = "it was stopped while its file of assertions was empty or ended within a line, so it seems to \
-    buffer them; use an SDK that writes each line at once (`harness help assertions`)";
+    buffer them; use an SDK that writes each line at once (`harness help own-model`)";
 const UNREADABLE: &str = "its file of assertions could not be opened";
 
 /// A file that need not exist yet.

@@ -97,7 +97,7 @@ fn failure_with_host(fleet: &Fleet, error: DeployError) -> Failure {
         && let Some(host) = fleet.host_of(*node)
     {
         let hint = format!(
-            "it ran on the host {host}, which has only the files that `harness help hosts` lists as copied"
+            "it ran on the host {host}, which has only the files that `harness help platforms` lists as copied"
         );
         return Failure::from(error).hint(hint);
     }

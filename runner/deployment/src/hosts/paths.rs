@@ -62,7 +62,7 @@ pub(super) fn check(
     Err(Failure::usage(format!("no UDP datagrams arrive {}", describe(fleet, &blocked)))
         .details(fleet.hosts.iter().zip(ports).map(port))
         .hint(format!(
-            "each host must accept UDP on the ports {first} to {last}, from this machine and from the other hosts; `harness help hosts`"
+            "each host must accept UDP on the ports {first} to {last}, from this machine and from the other hosts; `harness help platforms`"
         )))
 }
 

@@ -119,7 +119,7 @@ impl Traffic for FixedNetwork {
         log_lines.iter().any(|line| is_address_taken(line)).then(|| {
             format!(
                 "{node} must listen on {own} only: on 0.0.0.0, the proxies have taken its ports; \
-                 `harness help networks` says how its start command gets this address"
+                 `harness help platforms` says how its start command gets this address"
             )
         })
     }

@@ -21,7 +21,7 @@
 //! | `version` | the version of the etcd program |
 //! | [`api`] | the messages and calls |
 //!
-//! `docs/test/built-in.md` describes etcd for users.
+//! `docs/test/protocols.md` describes etcd for users.
 //!
 //! Not supported: TLS and authentication without a system file. etcd's own settings
 //! can be given after `--`; they are recorded in the plan.

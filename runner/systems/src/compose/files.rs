@@ -257,5 +257,5 @@ fn override_of(file: &Path) -> Option<PathBuf> {
 
 fn unusable(file: &Path, why: &str) -> Failure {
     Failure::usage(format!("cannot use {}: {why}", file.display()))
-        .hint("`harness help compose` explains compose files and their keys")
+        .hint("`harness help platforms` explains compose files and their keys")
 }

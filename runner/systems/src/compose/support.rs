@@ -19,7 +19,7 @@ enum Support {
     Refused(&'static str),
 }
 
-/// The keys of a service in the Compose specification. `docs/test/compose.md` has the same rows.
+/// The keys of a service in the Compose specification. `docs/test/platforms.md` has the same rows.
 const SERVICE_KEYS: [(Support, &str); 7] = [
     (
         Support::Compose,
@@ -143,7 +143,7 @@ mod tests {
             Vec::from_iter(SERVICE_KEYS.iter().flat_map(|row| row.1.split_whitespace()));
         listed.sort_unstable();
         assert_eq!(listed, Vec::from_iter(specified));
-        let manual = include_str!("../../../../docs/test/compose.md");
+        let manual = include_str!("../../../../docs/test/platforms.md");
         for (support, keys) in SERVICE_KEYS {
             let label = match support {
                 Support::Compose => "| applied by Compose |",

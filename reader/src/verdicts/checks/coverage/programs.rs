@@ -33,7 +33,7 @@ pub(crate) fn coverage(
         check.add_doubt(Doubt::untested(
             Subject::Work,
             "no `always` was stated and no check program came to a result, so no answer was judged",
-            "state an `always`, or add a check program; `harness help assertions` shows both",
+            "state an `always`, or add a check program; `harness help own-model` shows both",
         ));
     }
     check

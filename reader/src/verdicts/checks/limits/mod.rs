@@ -1,6 +1,6 @@
 //! The limits of the harness. A failure that one of them may have caused or hidden is a doubt.
 //!
-//! [`RULES`] has a row for each limit, and `docs/reference/run-folder.md` has the same table.
+//! [`RULES`] has a row for each limit, and `docs/reference/output.md` has the same table.
 
 use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// The maximum length of an assertion's message in a sentence.
 const QUOTED_CHARACTERS: usize = 120;
 const UNSEEN_HINT: &str = "a longer `--time` or other `--faults` may reach that case";
-const UNREAD_HINT: &str = "`harness help assertions` has the form and the limits of a statement";
+const UNREAD_HINT: &str = "`harness help own-model` has the form and the limits of a statement";
 
 /// Judges the stated assertions. Returns `None` if there are none, and none went unread.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {

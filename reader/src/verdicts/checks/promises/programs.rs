@@ -13,7 +13,7 @@ use records::{Ending, ProgramRun, Stated, Statement};
 /// The maximum length of the sentence about a program whose end leaves the verdict unknown.
 const DOUBT_CHARACTERS: usize = 300;
 const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
-    it states an `always` that is false (`harness help assertions`)";
+    it states an `always` that is false (`harness help own-model`)";
 
 pub(crate) fn runs(statements: &[Statement]) -> impl Iterator<Item = (&Statement, &ProgramRun)> {
     statements.iter().filter_map(|statement| match &statement.what {

@@ -169,7 +169,7 @@ fn workloads(
     let mut workloads = listed.unwrap_or(&DEFAULT_WORKLOADS).to_vec();
     let api = api::table(table).map(|_| workloads::api::NAME);
     if api.is_none() && workloads.contains(&workloads::api::NAME) {
-        return Err(table.wrong("there is no table `api`; `harness help api` shows one"));
+        return Err(table.wrong("there is no table `api`; `harness help own-model` shows one"));
     }
     workloads.retain(|name| *name != workloads::api::NAME);
     let has_own_operations = api.is_some() || described.iter().any(|f| !KV_OPERATIONS.contains(f));

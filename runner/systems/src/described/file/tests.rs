@@ -39,7 +39,7 @@ fn row_in_manual(key: &Key) -> String {
 
 #[test]
 fn the_manual_has_the_row_of_each_key() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/system-keys.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/test/system-file.md");
     let mut page = std::fs::read_to_string(path).unwrap();
     for (owner, is_of_kind) in [("the system", false), ("a kind", true)] {
         let mut keys = Vec::from_iter(KEYS.iter().filter(|key| key.is_of_kind() == is_of_kind));

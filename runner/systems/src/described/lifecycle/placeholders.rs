@@ -122,7 +122,7 @@ impl Lifecycle {
                 && std::env::var_os(name).is_none()
             {
                 let why = format!(
-                    "`environment.{name}` is set only for commands that have {lacking}; `harness help system-keys` lists them"
+                    "`environment.{name}` is set only for commands that have {lacking}; `harness help system-file` lists them"
                 );
                 unset.push((name.as_str(), why));
             }
