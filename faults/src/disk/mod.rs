@@ -150,6 +150,15 @@ pub struct LostData {
     pub names: u64,
 }
 
+/// The paths of the files that a power loss changed. A file can be in both lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LostFiles {
+    /// The files that lost unsynced bytes.
+    pub(crate) data: Vec<String>,
+    /// The files whose creation or rename was undone.
+    pub(crate) names: Vec<String>,
+}
+
 /// The reply of a disk to a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskReply {
@@ -237,8 +246,8 @@ pub struct Sightings {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limitations: BTreeMap<Limitation, Duration>,
     /// The reply to [`WatchCommand::LostFiles`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lost_files: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lost_files: Option<LostFiles>,
 }
 
 /// A command about crash states.

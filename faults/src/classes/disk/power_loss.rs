@@ -74,8 +74,10 @@ struct PowerLossOptions {
 struct SeenAtPowerLoss {
     killed: Vec<ObservedProcess>,
     lost: Vec<NodeReply>,
-    /// The files of each node that lost bytes or their name.
+    /// The files of each node that lost unsynced bytes.
     files: BTreeMap<NodeId, Vec<String>>,
+    /// The files of each node whose creation or rename was undone.
+    names: BTreeMap<NodeId, Vec<String>>,
     /// The nodes that reached a crash point.
     crash_points: Vec<NodeId>,
     /// The effects that the loss had on each machine.
@@ -157,10 +159,16 @@ impl PowerLoss {
         Vec::deserialize(&receipt.evidence["lost"]).unwrap_or_default()
     }
 
-    /// Returns the files of each node that lost bytes or their name. Empty for other faults.
+    /// Returns the files of each node that lost unsynced bytes. Empty for other faults.
     #[must_use]
     pub fn lost_files(receipt: &Receipt) -> BTreeMap<NodeId, Vec<String>> {
         BTreeMap::deserialize(&receipt.evidence["files"]).unwrap_or_default()
+    }
+
+    /// Returns the files of each node whose creation or rename was undone. Empty for other faults.
+    #[must_use]
+    pub fn lost_names(receipt: &Receipt) -> BTreeMap<NodeId, Vec<String>> {
+        BTreeMap::deserialize(&receipt.evidence["names"]).unwrap_or_default()
     }
 }
 
@@ -265,8 +273,12 @@ impl Fault for PowerLoss {
 
             for &node in context.nodes {
                 let files = disks.watch(node, WatchCommand::LostFiles).await?.lost_files;
-                if !files.is_empty() {
-                    seen.files.insert(node, files);
+                let files = files.unwrap_or_default();
+                if !files.data.is_empty() {
+                    seen.files.insert(node, files.data);
+                }
+                if !files.names.is_empty() {
+                    seen.names.insert(node, files.names);
                 }
             }
             Ok(json!(seen))
@@ -359,21 +371,24 @@ fn prove(
     } else if let Some(node) = restarted.and_then(|all| first_not_running(context.nodes, all)) {
         (false, format!("{node} was not seen running again"))
     } else {
-        (true, describe_loss(total, &seen.files))
+        (true, describe_loss(total, seen))
     };
 
-    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "all_synced": is_all_synced, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "all_synced": is_all_synced, "files": seen.files, "names": seen.names, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
     Evidence { effective, reason, evidence }
 }
 
-/// Returns the reason of an effective power loss: the totals, and the files that lost data.
-fn describe_loss(total: LostData, files: &BTreeMap<NodeId, Vec<String>>) -> String {
+/// Returns the reason of an effective power loss: the totals, and the files that lost data or their names.
+fn describe_loss(total: LostData, seen: &SeenAtPowerLoss) -> String {
     let LostData { bytes, names, torn_bytes } = total;
     let mut text = format!(
         "{bytes} bytes and {names} names were lost, {torn_bytes} unsynced bytes survived, and the disk reads back as expected"
     );
-    for (node, paths) in files {
+    for (node, paths) in &seen.files {
         text += &format!("; {node} lost data in {}", paths.join(", "));
+    }
+    for (node, paths) in &seen.names {
+        text += &format!("; {node} lost the creation or rename of {}", paths.join(", "));
     }
     text
 }

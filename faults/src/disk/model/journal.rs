@@ -12,7 +12,7 @@ use super::content::{ALL_PAGES, pages_of};
 use super::file::{Cut, Reshape};
 use super::metadata::Xattrs;
 use super::{Kind, ROOT, Tree};
-use crate::disk::{LostData, Promises, Torn};
+use crate::disk::{LostData, LostFiles, Promises, Torn};
 use crate::random::Random;
 use nix::errno::Errno;
 use std::collections::{BTreeMap, BTreeSet};
@@ -358,15 +358,22 @@ impl Tree {
         torn: Torn,
         torn_file: Option<u64>,
         random: &mut Random,
-    ) -> (LostData, Vec<String>) {
+    ) -> (LostData, LostFiles) {
         let before = self.file_paths();
         let (lost, mut changed) = self.lose_inodes(torn, random);
         changed.extend(torn_file);
         let after = self.file_paths();
-        let files = before.into_iter();
-        let files =
-            files.filter(|(path, file)| changed.contains(file) || after.get(path) != Some(file));
-        (lost, files.map(|(path, _)| path).collect())
+
+        let mut files = LostFiles::default();
+        for (path, file) in before {
+            if changed.contains(&file) {
+                files.data.push(path.clone());
+            }
+            if after.get(&path) != Some(&file) {
+                files.names.push(path);
+            }
+        }
+        (lost, files)
     }
 
     fn file_paths(&self) -> BTreeMap<String, u64> {
@@ -458,8 +465,11 @@ mod tests {
             ["log", "safe", "torn"].map(|name| tree.create(folder, name, 0o644).unwrap());
         tree.sync_all();
         tree.write(log, 0, b"entry").unwrap();
-        tree.create(ROOT, "new", 0o644).unwrap();
+        let new = tree.create(ROOT, "new", 0o644).unwrap();
+        tree.write(new, 0, b"state").unwrap();
+        tree.sync_data(new).unwrap();
         let (_, files) = tree.lose_files(Torn::Nothing, Some(torn), &mut Random::new(1, 1));
-        assert_eq!(files, ["new", "wal/log", "wal/torn"]);
+        assert_eq!(files.data, ["wal/log", "wal/torn"]);
+        assert_eq!(files.names, ["new"], "its bytes were synced, and its folder was not");
     }
 }

@@ -7,7 +7,7 @@ use crate::disk::fuse::{Arguments, Header, op, requests};
 use crate::disk::model::content::{PAGE, SECTOR};
 use crate::disk::model::{Kind, ROOT, Tree};
 use crate::disk::states::{DividedWrite, Snapshots};
-use crate::disk::{LostData, Promises, Sightings, Torn, WatchCommand};
+use crate::disk::{LostData, LostFiles, Promises, Sightings, Torn, WatchCommand};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
 use crate::random::Random;
@@ -60,7 +60,7 @@ pub(super) struct Watch {
     wanted: Vec<Wanted>,
     seed: u64,
     tear: Option<Tear>,
-    lost_files: Vec<String>,
+    lost_files: Option<LostFiles>,
     pub(super) snapshots: Snapshots,
 }
 
@@ -152,9 +152,11 @@ impl Watch {
 
         // If nothing unsynced survives, the result is known before the loss.
         let predicted_digest = (torn == Torn::Nothing).then(|| tree.durable().digest());
-        let (mut lost, files) =
+        let (mut lost, mut files) =
             tree.lose_files(torn, tear.as_ref().map(|write| write.inode), random);
-        self.lost_files = files.into_iter().take(FILES_LIMIT).collect();
+        files.data.truncate(FILES_LIMIT);
+        files.names.truncate(FILES_LIMIT);
+        self.lost_files = Some(files);
 
         if let Some(Tear { kept, lost_bytes, .. }) = tear {
             lost.torn_bytes += kept.len() as u64;
