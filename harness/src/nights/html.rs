@@ -24,7 +24,8 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
         "Recovery is the time from the last fault of a run until every node serves clients.";
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
     let trend_title = if summary.journal.is_series { "Totals" } else { "Night by night" };
-    let about_moments = "The counts include earlier runs. Once they stop growing, more runs reach no new injection points.";
+    let about_moments =
+        "The counts include earlier runs. Once they stop growing, more runs reach no new moments.";
 
     let body = html! {
         style { (Html::from_already_escaped_const(include_str!("night.css"))) }
@@ -42,7 +43,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
             (section("Runs without a decision", about_undecided, failures(summary, undecided.iter())))
             (section("Not in this night", about_gone, failures(summary, summary.rows().filter(|row| !row.occurs()))))
             (section(trend_title, about_trend, trend(summary)))
-            (section("Injection points", about_moments, moments(summary)))
+            (section("Moments", about_moments, moments(summary)))
             (section("All runs", about_runs, all_runs(summary)))
         }
     };
@@ -138,8 +139,8 @@ fn moments(summary: &NightSummary<'_>) -> Html {
     const STEPS: usize = 8;
     let rows = html! {
         @for combination in &summary.combinations {
-            @let counts = Vec::from_iter((1..).zip(&combination.runs).filter_map(|(number, run)| Some((run.moments?, number))));
-            @if let Some(([seen, struck], _)) = counts.iter().max() {
+            @let counts = growth(&combination.runs);
+            @if let Some(([seen, struck], _)) = counts.last() {
                 tr {
                     td { code { (escaped(&combination.command)) } }
                     td { (seen) } td { (struck) } td { (seen.saturating_sub(*struck)) }
@@ -154,6 +155,18 @@ fn moments(summary: &NightSummary<'_>) -> Html {
         }
     };
     table(&["command", "reached", "tested", "never tested", "growth"], rows)
+}
+
+/// Returns the highest counts of moments up to each run, with its number. Runs that go on at the same time do not know of
+/// each other, so the own counts of a later run can be lower.
+fn growth(runs: &[&RunRecord]) -> Vec<([usize; 2], u32)> {
+    let mut highest = [0, 0];
+    let counts = (1..).zip(runs).filter_map(|(number, run)| {
+        let [seen, struck] = run.moments?;
+        highest = [seen.max(highest[0]), struck.max(highest[1])];
+        Some((highest, number))
+    });
+    counts.collect()
 }
 
 fn all_runs(summary: &NightSummary<'_>) -> Html {

@@ -273,9 +273,10 @@ impl<'a> NightSummary<'a> {
     /// Returns a line such as `12 runs · 10 valid · 2 invalid · 85 faults · commit 4a75608c`.
     pub(super) fn counts(&self) -> String {
         let NightTotals { valid, invalid, unknown, error, .. } = self.totals;
+        let has_only_known = self.verdict != Verdict::Invalid;
         let parts = [
             (valid, "valid"),
-            (invalid, "invalid"),
+            (invalid, if has_only_known { "with known failures" } else { "invalid" }),
             (unknown - self.completed_by_others, "unknown"),
             (self.completed_by_others, "lacking only what other runs tested or the plan lists"),
             (error, "with an error"),
