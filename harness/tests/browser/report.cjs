@@ -89,6 +89,22 @@ test("the first screen shows the violation, in light, in dark and on a phone", (
   await assertOnScreen(tab, ".drawing svg");
 }));
 
+test("the whole run comes directly after the proof", () => visit(report(INVALID), async (tab) => {
+  assert.equal(await tab.getAttribute("#violation + section", "id"), "timeline");
+}));
+
+test("the edges between transactions have Elle's labels", () => {
+  // Each transaction reads the other's append.
+  const address = reportOf("append", [
+    [1, "txn", undefined, [["append", "x", 1], ["r", "y", [1]]]],
+    [1.1, "txn", undefined, [["append", "y", 1], ["r", "x", [1]]]],
+  ]);
+  return visit(address, async (tab) => {
+    assert.deepEqual(await tab.locator(".drawing g text").allTextContents(), ["1 wr", "2 wr"]);
+    await assertReadable(tab);
+  });
+});
+
 test("zoom, filter and search change the charts, and the axis stays in view", () => visit(report(INVALID), async (tab) => {
   const drag = () => tab.dragAndDrop("#rate", "#rate", { sourcePosition: { x: 400, y: 40 }, targetPosition: { x: 800, y: 40 } });
   for (const change of [drag, () => tab.selectOption("#key", { index: 1 }), () => tab.fill("#search", "n1 read 9001")]) {
@@ -185,7 +201,7 @@ function reportWithLogs(logs) {
   return report(run);
 }
 
-test("the logs stand under the proof, and the log of the whole run follows the zoom", () => {
+test("the logs show the failure, and the log of the whole run follows the zoom", () => {
   const address = reportWithLogs({
     n1: [[100, "starts"], [2850, "loses <img src=x> \u001b[2J" + "w".repeat(1e6)]],
     n2: Array.from({ length: 20 }, (_, at) => [at ? 2840 + at : 1, `tick ${at}`]),

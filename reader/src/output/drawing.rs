@@ -53,7 +53,8 @@ pub struct Drawing {
 /// An operation.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Bar {
-    pub(crate) index: u64,
+    /// `None` if the operation belongs to the trial of a crash state, and not to the history.
+    pub(crate) index: Option<u64>,
     /// The client and its node: `c5 → n2`.
     pub(crate) caller: String,
     process: String,
@@ -83,6 +84,10 @@ pub(crate) struct Band {
 impl Drawing {
     /// Lays out the violation at index `number` of a check.
     pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
+        if let Some(drawing) = check.details.trial.as_deref().and_then(Self::of_trial) {
+            return drawing;
+        }
+
         let rows = drawn_rows(check, number, explanation);
         let origin =
             rows.iter().map(|row| span(row)).map(|(start, _)| start).min().unwrap_or_default();
@@ -116,6 +121,15 @@ impl Drawing {
             bands,
             noun: if check.is(CheckName::Isolation) { "transaction" } else { "operation" },
         }
+    }
+
+    /// Lays out the first violation in the trial of a crash state.
+    fn of_trial(trial: &Check) -> Option<Self> {
+        let mut drawing = Self::new(trial, 0, trial.violations.first()?.explanation.as_ref()?);
+        for bar in &mut drawing.bars {
+            bar.index = None;
+        }
+        Some(drawing)
     }
 
     /// Explains the marks around the wrong reads of transactions, if there are any.
@@ -175,7 +189,7 @@ fn bar(row: &OperationRow, origin: u64, explanation: &Explanation, marked: &[u64
     let role = explanation.roles.iter().find(|role| role.operation == row.operation);
     let node = row.node.map_or(String::new(), |node| format!(" → {node}"));
     Bar {
-        index: row.operation,
+        index: Some(row.operation),
         caller: format!("{}{node}", row.process),
         process: row.process.clone(),
         node: row.node,

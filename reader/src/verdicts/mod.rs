@@ -36,7 +36,6 @@ pub use checks::raft::RaftRules;
 pub(crate) use checks::revisions::name_lease_bug;
 pub use checks::revisions::revisions;
 pub use checks::shards::ShardComparison;
-#[cfg(test)]
 pub(crate) use document::NodeRole;
 pub(crate) use document::RaftRule;
 pub use document::{

@@ -46,6 +46,8 @@ pub struct CrashState {
 }
 
 impl CrashState {
+    /// The form in which nothing unsynced survives.
+    pub const SYNCED: usize = 0;
     /// The form in which all unsynced data survives.
     pub const WHOLE: usize = 1;
 }
@@ -72,6 +74,9 @@ pub struct StateFailure {
     pub what: String,
     /// Lines of the server's log, or the checker's proof.
     pub details: Vec<String>,
+    /// For a wrong answer, the workload's check of the trial's history, in the format of `verdict.json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<serde_json::Value>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +166,7 @@ mod tests {
             kind: StateFailureKind::Exit,
             what: what.to_owned(),
             details: Vec::new(),
+            check: None,
         };
         let first = exit("bad entry 7 in the journ…");
         for (what, is_same) in [

@@ -407,7 +407,7 @@ impl<'a> Trial<'a> {
             format!("{} did not {step} within {} s", self.node, self.patience.limit.as_secs());
         let kind = StateFailureKind::NotServed;
         let details = self.sandbox.log_lines();
-        Err(TrialResult::Invalid(StateFailure { kind, what, details }))
+        Err(TrialResult::Invalid(StateFailure { kind, what, details, check: None }))
     }
 
     /// Waits a little, and ends the trial if the server has ended or panicked, or the run has ended. The pause grows
@@ -454,7 +454,12 @@ impl<'a> Trial<'a> {
 
         Err(match status {
             Some(ExitStatus::Signal(libc::SIGKILL)) => unknown(what + "; memory may have run out"),
-            _ => TrialResult::Invalid(StateFailure { kind: StateFailureKind::Exit, what, details }),
+            _ => TrialResult::Invalid(StateFailure {
+                kind: StateFailureKind::Exit,
+                what,
+                details,
+                check: None,
+            }),
         })
     }
 }

@@ -56,7 +56,7 @@ fn proof(violation: &ViolationPanel) -> [String; 2] {
     let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
     let sentences: Vec<String> =
         sentences.map(|sentence| format!("- {}", escape(sentence))).collect();
-    let drawing = (!violation.operations.is_empty()).then(|| fenced("text", &drawing));
+    let drawing = (!violation.drawing.bars.is_empty()).then(|| fenced("text", &drawing));
     [drawing.unwrap_or_default(), sentences.join("\n")]
 }
 

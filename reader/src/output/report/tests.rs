@@ -140,7 +140,7 @@ fn moments_and_the_strike_before_a_crash_are_shown() {
     let html = render(&RunFolder::open(folder.path()).unwrap());
     for told in [
         "Fault:</b> n1 lost power before the sync of <code>&lt;wal&gt;</code>",
-        "tested 1 of the 4 injection points",
+        "tested 1 of the 4 moments",
         "<td>5 s</td>",
         "<li><code>connect",
         // Three points were never tested, and the verdict names one.

@@ -87,7 +87,7 @@ fn proof_lines(
     let mut lines = Vec::new();
     let violation = &check.violations[0];
     let drawing = Drawing::new(check, 0, explanation);
-    let is_drawn = !violation.operations.is_empty();
+    let is_drawn = !drawing.bars.is_empty();
     if is_drawn {
         lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
         lines.extend(timeline::draw(&drawing, explanation, style));
@@ -128,18 +128,22 @@ fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     lines
 }
 
-/// Renders what the clients sent and received. Without `--verbose`, only the first exchanges are shown, and the first
-/// ones with a repeat.
+/// Renders what the clients sent and received. Without `--verbose`, only the first ones with a repeat are shown. If no
+/// fault came before the failure, the description of the client may be wrong, so the first exchanges are shown too.
 fn exchange_lines(document: &VerdictDocument, is_verbose: bool, style: &Style) -> Vec<String> {
     let mut shown = exchanges::stored(&document.checks);
-    if shown.is_empty() {
-        return Vec::new();
-    }
     if !is_verbose {
-        let rest = shown.split_off(SHOWN_EXCHANGES.min(shown.len()));
+        let follows_fault =
+            document.failures.first().is_some_and(|first| !first.faults_before.is_empty());
+        let kept = if follows_fault { 0 } else { SHOWN_EXCHANGES.min(shown.len()) };
+        let rest = shown.split_off(kept);
         shown
             .extend(rest.into_iter().filter(exchanges::Exchange::has_repeat).take(SHOWN_EXCHANGES));
     }
+    if shown.is_empty() {
+        return Vec::new();
+    }
+
     let mut lines = vec![String::new(), style.hanging("  ", &style.dim(exchanges::TITLE))];
     for exchange in shown {
         lines.push(style.hanging("  ", &printable(&exchange.operation)));

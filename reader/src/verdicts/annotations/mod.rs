@@ -60,7 +60,7 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
                 finding.suspects.dedup();
             }
 
-            // A crash state comes from a simulated power loss, so the faults of the run do not explain it.
+            // The check of a crash state has named its faults: a simulated power loss, and perhaps a restart.
             let of_state = finding.is_of_crash_state().then(|| finding.faults_before.clone());
             // Without a time, every fault may have come before the failure.
             let end = finding.time.unwrap_or(Nanos(u64::MAX));
@@ -110,9 +110,8 @@ fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> O
     if let Some(violation) = check.violations.first_mut() {
         origin.name_deposed(violation);
     }
-    if let Some(window) = Window::of_failure(&failure, check, facts) {
-        origin.name_faults(check, window, scene.to, facts, receipts);
-    }
+    let window = Window::of_failure(&failure, check, facts)?;
+    origin.name_faults(check, window, scene.to, facts, receipts);
     origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind));
     origin.store(check);
     note_last_strike(check, scene.to, evidence)

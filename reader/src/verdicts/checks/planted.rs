@@ -59,6 +59,9 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         message += &format!(" · {kind} {caught}/{planted}");
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
     }
+    if caught < planted {
+        message += " · overlaps, unknown outcomes or repeated values can explain the others";
+    }
 
     let mut check = Check::passed(CheckName::Planted, &message);
     let has_too_few = planted < LEAST_PLANTED;

@@ -89,8 +89,9 @@ impl Reason {
     }
 }
 
-/// A rule of Raft, named after what breaks it. `docs/test/raft-rules.md` explains each under its code, which never changes.
+/// A rule of Raft, named after what breaks it. `docs/start/raft.md` explains each under its code, which never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RaftRule {
     DoubleVote,

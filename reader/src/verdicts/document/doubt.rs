@@ -7,11 +7,14 @@ use serde::{Deserialize, Serialize};
 
 /// A reason why a pass could be wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Doubt {
-    /// The name by which a plan lists the doubt, such as `untested-kill` or `suspicious-3fa2c1`.
+    /// The name by which a plan lists the doubt. `untested-NAME` names the subject, or has a hash if that name is not
+    /// one word. `suspicious-HASH` depends on the words of `text`, without nodes, keys and numbers.
     pub id: String,
     #[serde(flatten)]
     pub kind: DoubtKind,
+    /// What is in doubt.
     pub text: String,
     /// What the user can do about it, in one line.
     pub remedy: String,
@@ -21,6 +24,7 @@ pub struct Doubt {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", content = "subject", rename_all = "lowercase")]
 pub enum DoubtKind {
     /// Another run can make up for this.
@@ -31,6 +35,7 @@ pub enum DoubtKind {
 
 /// Something that a run has to test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Subject {
     /// Clients worked, the system was seen to recover, and the final reads were answered. A run that lacks this has

@@ -1,12 +1,15 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
 //!
 //! Read `check` and `doubt` first. `details` has what only the output needs, and `publish` writes the JSON.
+//! A test publishes these types and their comments as `docs/reference/verdict.schema.json`.
 
 mod check;
 mod codes;
 mod details;
 mod doubt;
 mod publish;
+#[cfg(test)]
+mod tests;
 
 pub use check::Check;
 pub(crate) use codes::RaftRule;
@@ -134,6 +137,7 @@ pub(crate) fn named_nodes(text: &str) -> Vec<NodeId> {
 
 /// A key that the search could not decide.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnknownKey {
     /// The key; `None` if the history has no keys.
     pub key: Option<String>,
@@ -147,6 +151,7 @@ pub struct UnknownKey {
 
 /// Something that no correct system could have done, with its counterexample.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Violation {
     /// The key; `None` if the history has no keys.
     pub key: Option<String>,
@@ -202,6 +207,7 @@ impl Violation {
 
 /// A violation as the terminal and the report present it. Long keys and values are shortened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Explanation {
     /// What went wrong, such as `n2 returned 41 for k7 after 69 had been acknowledged`.
@@ -224,17 +230,20 @@ pub struct Explanation {
 
 /// The role of a node when it answered an operation, according to polls of its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeRole {
     /// The index of the operation's invocation.
     pub operation: u64,
     /// The role and the term, such as `leader, term 3`.
     pub text: String,
-    /// Whether the node was a deposed leader: it last reported itself as leader, but another node led a later term.
+    /// Whether the node was a deposed leader: it last reported itself as leader, but another node was since seen to
+    /// lead a later term.
     pub is_deposed: bool,
 }
 
 /// A summary of the operations before a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Earlier {
     /// The number of operations before the counterexample.
     pub operations: u64,
@@ -244,6 +253,7 @@ pub struct Earlier {
 
 /// An operation of a counterexample.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OperationRow {
     /// The index of the operation's invocation in the history.
     pub operation: u64,
@@ -251,15 +261,19 @@ pub struct OperationRow {
     pub process: String,
     /// The node that answered, or that was asked last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub node: Option<NodeId>,
-    /// The operation, such as `write 3`.
+    /// The operation, such as `write 3`. In a transaction, `»` and `«` enclose a wrong read, and `…` stands for what
+    /// the proof does not need.
     pub text: String,
     /// `ok`, `fail` or `info`.
     pub outcome: OutcomeKind,
     /// When the operation was invoked.
+    #[cfg_attr(test, schemars(with = "u64"))]
     pub invoked: Nanos,
     /// When the operation completed; `None` if it never did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<u64>"))]
     pub completed: Option<Nanos>,
     /// The error code of a fail or info.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -271,6 +285,7 @@ pub struct OperationRow {
 
 /// The positions of an operation in the sequence of all events, counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EventPositions {
     /// The position of the operation's invocation.
     pub start: u64,
@@ -281,6 +296,7 @@ pub struct EventPositions {
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum OutcomeKind {
     /// The operation happened.
@@ -293,6 +309,7 @@ pub enum OutcomeKind {
 
 /// A dependency edge between two operations of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Dependency {
     /// The earlier operation, by the index of its invocation.
     pub from: u64,
@@ -304,6 +321,7 @@ pub struct Dependency {
 
 /// A step of a legal order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Step {
     /// The index of the operation's invocation.
     pub operation: u64,
@@ -317,6 +335,7 @@ pub struct Step {
 
 /// An operation of a counterexample that cannot come next after the longest legal order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Blocked {
     /// The index of the operation's invocation.
     pub operation: u64,
@@ -328,20 +347,24 @@ pub struct Blocked {
 
 /// A fault in effect during a violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Overlap {
     /// The fault's class.
     pub fault: String,
     /// The affected nodes: `n2`, or for a partition its sides, such as `n1 n3 | n2 n4 n5`.
     pub detail: String,
     /// When the fault took effect.
+    #[cfg_attr(test, schemars(with = "u64"))]
     pub start: Nanos,
     /// When the fault was healed; `None` if it never was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<u64>"))]
     pub end: Option<Nanos>,
 }
 
 /// The outcomes of the operations of one function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OutcomeCounts {
     /// Operations that happened.
     pub ok: u64,
@@ -361,6 +384,7 @@ impl OutcomeCounts {
 
 /// Facts that show how much a run tested.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Coverage {
     /// The results of each class of faults.
     pub faults: BTreeMap<String, FaultCoverage>,
@@ -389,6 +413,7 @@ pub struct Coverage {
 
 /// The results of one class of faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FaultCoverage {
     /// How many faults were injected.
     pub injected: u64,
@@ -406,6 +431,7 @@ pub struct FaultCoverage {
 
 /// The counters of one seeded bug, summed over all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Mark {
     /// How often the code of the bug ran.
     pub reached: u64,
@@ -415,6 +441,7 @@ pub struct Mark {
 
 /// The delays of the harness and the load of its machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HarnessFacts {
     /// The 99th percentile of timer delays in milliseconds; the worst of all samples.
     pub stall_p99_ms: f64,
@@ -426,12 +453,14 @@ pub struct HarnessFacts {
     /// The highest CPU steal fraction in any sample, 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_steal_most: Option<f64>,
-    /// Whether the machine was ever so busy that a slow cluster proves nothing.
+    /// Whether the machine was ever so busy that a slow cluster proves nothing. This has nothing to do with the fault
+    /// `starve`.
     pub starved: bool,
 }
 
 /// Durations in seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Seconds {
     /// The time from the start to the last event of the history.
     pub run: f64,

@@ -12,56 +12,89 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of a detail of the check `coverage`, and the name under which the file has it.
-const CRASH_POINTS: [&str; 2] = ["crash_points", "moments"];
+pub(super) const CRASH_POINTS: [&str; 2] = ["crash_points", "moments"];
 
 #[derive(Serialize)]
-struct PublishedDocument<'a> {
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct PublishedDocument<'a> {
+    /// The number 1.
     format: u32,
+    /// The worst verdict of the checks. From best to worst: `valid`, `unknown`, `error` and `invalid`.
+    #[cfg_attr(test, schemars(with = "String"))]
     verdict: Verdict,
+    /// True during the run, or if the harness was killed. `harness check RUN` then judges what was recorded.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     provisional: bool,
+    /// The distinct failures, the gravest first.
     failures: Vec<PublishedFailure<&'a Finding>>,
+    /// The doubts of all checks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     doubts: Vec<&'a Doubt>,
+    /// The checks, beginning with that of the workload.
+    #[cfg_attr(test, schemars(with = "Vec<PublishedCheck>"))]
     checks: &'a [Check],
+    /// For each function, how many operations ended as `ok`, `fail` and `info`.
     counts: &'a BTreeMap<String, OutcomeCounts>,
+    /// How much the run tested. This is not the check of that name.
     coverage: &'a Coverage,
+    /// How busy the machine was.
     harness: &'a HarnessFacts,
+    /// The durations of the run and its parts.
     seconds: &'a Seconds,
+    /// The name of the run folder or of the history file.
     run: &'a str,
 }
 
 /// The first finding with an id, and the later ones.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct PublishedFailure<F> {
+    /// The id, such as `lost-write-2aaf48`.
     id: String,
     #[serde(flatten)]
     first: F,
+    /// The later occurrences in the run. One is left out if an earlier one has the same `faults_in_window` and
+    /// `outputs`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     recurrences: Vec<F>,
 }
 
+/// The result of one check. Each check has only some of these fields.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct PublishedCheck {
+    /// The name of the check, such as `linearizable`.
     name: String,
+    /// The result: `valid`, `unknown`, `error` or `invalid`.
+    #[cfg_attr(test, schemars(with = "String"))]
     verdict: Verdict,
+    /// The result in one line.
     message: String,
+    /// The entries of the document's `failures` that come from this check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<PublishedFailure<Finding>>"))]
     distinct_failures: Vec<Value>,
+    /// The entries of the document's `doubts` that come from this check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     doubts: Vec<Doubt>,
+    /// The subjects that the check has seen tested. A subject does not count if a doubt names it too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     tested: BTreeSet<Subject>,
+    /// What a user may want to change, although it does not affect the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// The remedies of the doubts, and what else to try. `…` and `RUN` stand for the history file or the run folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     hints: Vec<String>,
+    /// The keys that the checker could not decide.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unknown: Vec<UnknownKey>,
+    /// The proofs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     violations: Vec<Violation>,
     /// The details and the figures.
     #[serde(flatten)]
+    #[cfg_attr(test, schemars(with = "Details"))]
     fields: Map<String, Value>,
 }
 

@@ -8,6 +8,7 @@ use crate::verdicts::document::{Check, NodeRole, OperationRow, Overlap, Violatio
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed, Role};
+use std::collections::BTreeMap;
 
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
@@ -75,27 +76,39 @@ fn successive_leaders(
     end: Nanos,
     observations: &[Observation],
 ) -> Option<Vec<NodeId>> {
-    let (mut highest_term, first_leader) = leader_at(start, observations)?;
-    let mut leaders = vec![first_leader];
-    let polls = observations.iter().filter(|observation| (start..=end).contains(&observation.time));
-    for (node, role, term) in polls.filter_map(Observation::status) {
-        if role == Role::Leader && term > highest_term {
-            highest_term = term;
-            leaders.push(node);
-        }
-    }
-    leaders.dedup();
-    Some(leaders)
+    let mut leaders = vec![leader_at(start, observations)?];
+    let later = newest_leaders(observations).filter(|(time, _)| (start..=end).contains(time));
+    leaders.extend(later.map(|(_, leader)| leader));
+    leaders.dedup_by_key(|(term, _)| *term);
+    leaders.dedup_by_key(|(_, node)| *node);
+    Some(leaders.into_iter().map(|(_, node)| node).collect())
 }
 
 /// Returns the newest leader that had been seen by `time`, with its term.
 pub(super) fn leader_at(time: Nanos, observations: &[Observation]) -> Option<(u64, NodeId)> {
-    let polls = observations
-        .iter()
-        .take_while(|observation| observation.time <= time)
-        .filter_map(Observation::status);
-    let leaders = polls.filter(|(_, role, _)| *role == Role::Leader);
-    leaders.map(|(node, _, term)| (term, node)).max_by_key(|(term, _)| *term)
+    let earlier = &observations[..observations.partition_point(|seen| seen.time <= time)];
+    newest_leaders(earlier).last().map(|(_, leader)| leader)
+}
+
+/// Returns the time, the term and the node of each poll that shows the newest leader.
+///
+/// A leader is outdated only if another was seen in a later term after its own claim began. So a new claim counts
+/// whatever its term, because terms go back if nodes lose their files.
+fn newest_leaders(observations: &[Observation]) -> impl Iterator<Item = (Nanos, (u64, NodeId))> {
+    let mut last_polls = BTreeMap::new();
+    let mut newest_term = 0;
+    observations.iter().filter_map(move |observation| {
+        if let Observed::Exit { node, .. } = observation.what {
+            last_polls.remove(&node);
+        }
+        let (node, role, term) = observation.status()?;
+        let is_new_claim = last_polls.insert(node, (role, term)) != Some((role, term));
+        if role != Role::Leader || (!is_new_claim && term < newest_term) {
+            return None;
+        }
+        newest_term = term;
+        Some((observation.time, (term, node)))
+    })
 }
 
 /// Returns the leader at `from`, and every node that was seen to lead until `to`.
@@ -160,7 +173,8 @@ pub(super) fn role_at(
     }
 
     if role == Role::Leader
-        && let Some((other_term, leader)) = newer_leader(node, term, before)
+        && let Some((other_term, leader)) = leader_at(time, observations)
+        && other_term > term
     {
         let sentence = format!(
             "{node} had last reported that it led term {term}, but {leader} already led term {other_term}."
@@ -185,16 +199,6 @@ pub(super) fn role_at(
         _ => status_text(last_status),
     };
     Some((text, None))
-}
-
-/// Returns the term and the node of the last poll in which another node than `node` led a term above `term`.
-fn newer_leader(node: NodeId, term: u64, observations: &[Observation]) -> Option<(u64, NodeId)> {
-    for (other, role, other_term) in observations.iter().rev().filter_map(Observation::status) {
-        if other != node && role == Role::Leader && other_term > term {
-            return Some((other_term, other));
-        }
-    }
-    None
 }
 
 /// Returns the role and the term in the node's first poll among the `later` observations, unless that poll came too

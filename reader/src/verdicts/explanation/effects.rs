@@ -5,6 +5,7 @@
 //! run again while it is still cut off.
 
 use crate::verdicts::evidence::facts::{Course, Injection};
+use crate::verdicts::{OperationRow, OutcomeKind};
 use faults::class_name;
 use faults::{Receipt, registry};
 use history::{Nanos, NodeId};
@@ -43,6 +44,14 @@ impl Injection {
         } else {
             Some(false)
         }
+    }
+
+    /// Returns whether the fault ended the node of an operation before that was answered.
+    pub(in crate::verdicts) fn interrupts(&self, row: &OperationRow) -> bool {
+        let hits_node = row.node.is_some_and(|node| self.nodes.contains(&node));
+        let is_in_progress =
+            row.invoked <= self.start && row.completed.is_none_or(|end| self.began <= end);
+        self.ends_processes() && row.outcome == OutcomeKind::Info && hits_node && is_in_progress
     }
 
     /// Returns the observations between the fault's injection and its heal.
@@ -117,7 +126,7 @@ impl Injection {
     }
 
     /// Like [`Self::caption`], but true of the fault's whole period.
-    pub(super) fn summary(&self) -> String {
+    pub(in crate::verdicts) fn summary(&self) -> String {
         match self.course {
             Course::Rolling if self.nodes.len() > 1 => self.caption() + " in turn",
             _ if self.fault == class_name::PAUSE && !self.cut.is_empty() => {
@@ -130,7 +139,7 @@ impl Injection {
     /// Says what the fault did, and how long before the `event` at `failed_at`. `subject` replaces the usual words for the fault.
     ///
     /// If the fault paused a node and also cut it off, the sentence gives the end of each.
-    pub(super) fn sentence(
+    pub(in crate::verdicts) fn sentence(
         &self,
         subject: Option<String>,
         event: &str,

@@ -2,7 +2,7 @@
 
 use super::{EXPLAINED, Origin, Window, effects, needed_rows};
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::{Check, OperationRow};
+use crate::verdicts::{Check, CheckName, OperationRow};
 use history::Nanos;
 
 /// The words, the start and the end of a fault in a drawing.
@@ -14,7 +14,8 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
         return;
     }
     let effects = effects(facts.injections, facts.observations);
-    for check in checks {
+    // A crash state has chosen its own faults.
+    for check in checks.iter_mut().filter(|check| !check.is(CheckName::States)) {
         let is_named = Origin::fault_filter(check);
         for number in 0..check.violations.len().min(EXPLAINED) {
             // The origin describes only the first violation.

@@ -6,8 +6,8 @@
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
-//! since when replicas may have differed. `window` ranks the faults of a failure. `origin` and `prelude` put that into words, and
-//! `checks` says which checks are worth a row.
+//! since when replicas may have differed. `window` ranks the faults of a failure. `origin` and `prelude` put that into words,
+//! `terms` adds terms that went back, and `checks` says which checks are worth a row.
 //! `fault_bars` chooses the faults to draw. Nothing here changes a verdict or guesses a cause.
 
 mod checks;
@@ -32,11 +32,12 @@ mod rivals;
 mod scene;
 mod shards;
 mod suspects;
+mod terms;
 mod transactions;
 mod window;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 pub(crate) use checks::ShownChecks;
 pub(super) use circumstances::{FAULTS_LIMIT, fault_sentence, role_sentence};

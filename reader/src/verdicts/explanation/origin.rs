@@ -6,10 +6,10 @@
 use super::circumstances::followed;
 use super::effects::listed;
 use super::first_sign::FirstSign;
-use super::own_exits;
 use super::prelude::Prelude;
 use super::suspects::AFTERMATH_NANOS;
 use super::window::Window;
+use super::{own_exits, terms};
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::gravest_position;
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind, Violation};
@@ -37,6 +37,9 @@ pub(crate) struct Origin {
     /// An exit before the failure that was not injected.
     #[serde(skip_serializing_if = "String::is_empty")]
     exit: String,
+    /// The terms that went back before the failure.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    terms: String,
     /// The nodes of the failure, starting with the one at which it showed.
     nodes: Vec<NodeId>,
     /// The deposed leader that the node with the wrong answer followed.
@@ -60,7 +63,9 @@ impl Origin {
         let origin = Self::of_gravest(checks);
         let faults = origin.prelude.fault.lines().map(|line| ("Fault", line.to_owned()));
         let first_sign = origin.first_sign.iter().map(|sign| ("First seen", sign.sentence()));
-        without_empty(first_sign.chain(faults).chain([("Exit", origin.exit)]))
+        without_empty(
+            first_sign.chain(faults).chain([("Terms", origin.terms), ("Exit", origin.exit)]),
+        )
     }
 
     /// Returns the first wrong answer of the failure that the headline names, if the proof shows a later one.
@@ -229,6 +234,7 @@ impl Origin {
             rows.iter().any(|row| Some(row.operation) == culprit && row.invoked > to);
         let event = if is_marked_later { "the loss first showed" } else { "the failure" };
         self.prelude = Prelude::new(&window, event, to, facts, receipts);
+        self.terms = terms::falls(facts, to);
 
         if !check.is(CheckName::Crashes) {
             let from = window.seen_right.unwrap_or(window.seen_wrong);

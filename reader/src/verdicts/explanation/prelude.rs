@@ -6,7 +6,7 @@ use super::effects::{effects, listed};
 use super::suspects::damages_files;
 use super::window::{Symptom, Window};
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use faults::Receipt;
+use faults::{PowerLoss, Receipt};
 use history::{Nanos, NodeId};
 use records::Observed;
 use records::values::text::{and_more, duration, label};
@@ -149,7 +149,7 @@ fn describe(
         receipt.and_then(|receipt| fault.strike_sentence(receipt, to, facts.observations));
     let mut text = fault.sentence(subject, event, to);
     let mut losers: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
-    for (node, loss) in unsynced_data(fault, window, receipts) {
+    for (node, loss) in lost_files(fault, window, receipts) {
         losers.entry(loss).or_default().push(node);
     }
     for (loss, nodes) in losers {
@@ -192,7 +192,7 @@ fn earlier_losses(
 ) -> String {
     let mut nodes: BTreeMap<NodeId, (usize, String)> = BTreeMap::new();
     for fault in faults {
-        let mut losses = unsynced_data(fault, window, receipts);
+        let mut losses = lost_files(fault, window, receipts);
         if damages_files(fault) && fault.ineffective.is_none() {
             losses.extend(fault.nodes.iter().map(|node| (*node, fault.noun())));
         }
@@ -208,23 +208,30 @@ fn earlier_losses(
     )
 }
 
-/// Names the files in which each node lost data, if the fault is a power loss and that data can explain the failure.
-fn unsynced_data(
-    fault: &Injection,
-    window: &Window,
-    receipts: &[Receipt],
-) -> Vec<(NodeId, String)> {
-    let nodes = receipt_of(fault, receipts).into_iter().flat_map(faults::PowerLoss::lost_files);
-    let nodes = nodes.filter(|(node, _)| window.may_depend_on_data(*node, fault));
-    let name = |files: &[String]| {
-        let named = listed(files.iter().take(NAMED_FILES).map(|file| label(file, 60)));
-        match files.len().saturating_sub(NAMED_FILES) {
-            // The receipt's list is full, so it may have left out further files.
-            more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
-            more => and_more(&named, more),
-        }
-    };
-    nodes.map(|(node, files)| (node, format!("unsynced data in {}", name(&files)))).collect()
+/// Says which data and which names of files each node lost, if the fault is a power loss and that can explain the failure.
+fn lost_files(fault: &Injection, window: &Window, receipts: &[Receipt]) -> Vec<(NodeId, String)> {
+    let Some(receipt) = receipt_of(fault, receipts) else { return Vec::new() };
+    let mut losses: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+    for (node, files) in PowerLoss::lost_files(receipt) {
+        losses.entry(node).or_default().push(format!("unsynced data in {}", name_files(&files)));
+    }
+    for (node, files) in PowerLoss::lost_names(receipt) {
+        let files = name_files(&files);
+        let loss = format!("the creation or rename of {files}, because a folder was not synced");
+        losses.entry(node).or_default().push(loss);
+    }
+
+    losses.retain(|node, _| window.may_depend_on_data(*node, fault));
+    losses.into_iter().map(|(node, losses)| (node, losses.join(", and "))).collect()
+}
+
+fn name_files(files: &[String]) -> String {
+    let named = listed(files.iter().take(NAMED_FILES).map(|file| label(file, 60)));
+    match files.len().saturating_sub(NAMED_FILES) {
+        // The receipt's list is full, so it may have left out further files.
+        more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
+        more => and_more(&named, more),
+    }
 }
 
 /// The slow syncs before a power loss have its id, but its receipt does not describe them.

@@ -35,7 +35,10 @@ pub(super) fn diagnosis(
         [rival] => {
             let mut both = [rival, culprit];
             both.sort_by_key(|answer| answer.index);
-            let [first, second] = both.map(describe);
+            let [first, mut second] = both.map(describe);
+            if second == first {
+                second = "the same answer again".to_owned();
+            }
             let headline = format!("Two answers{key} cannot both be right: {first}, and {second}");
             (headline, "one of these two answers is wrong")
         }

@@ -15,7 +15,11 @@ use serde_json::{Value, json};
 /// invoked at `10 * i` ms. Reads go to n2, and other operations to n1, as does `n1:read`.
 /// Each poll is (time in ms, node, role, term),
 /// and followers follow n3.
-fn judged(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> VerdictDocument {
+pub(crate) fn judged(
+    workload: &str,
+    operations: &str,
+    polls: &[(u64, &str, &str, u64)],
+) -> VerdictDocument {
     judge(&input(workload, operations, polls), &CheckOptions::default()).unwrap().0
 }
 
@@ -146,6 +150,33 @@ fn a_leader_is_deposed_only_after_another_was_seen() {
     };
     assert_eq!(role(1), "deposed leader, term 1");
     assert_eq!(role(16), "leader, term 1");
+}
+
+#[test]
+fn a_term_that_went_back_is_reported_and_deposes_no_leader() {
+    // n1 leads term 12. The nodes then forget their terms, and elect n2, which answers the read from 10 to 15 ms.
+    let polls = [
+        (0, "n1", "leader", 12),
+        (0, "n2", "follower", 12),
+        (7, "n2", "leader", 2),
+        (20, "n1", "follower", 2),
+    ];
+    let mut input = input("kv", "write 41; read null", &polls);
+    let judged = |input: &CheckInput| judge(input, &CheckOptions::default()).unwrap().0;
+    let terms = |input: &CheckInput| {
+        let lines = Origin::fault_lines(&judged(input).checks);
+        lines.into_iter().find(|(label, _)| *label == "Terms").map(|(_, text)| text)
+    };
+
+    let explanation = judged(&input).checks[0].violations[0].explanation.clone().unwrap();
+    assert_eq!(explanation.roles[1].text, "leader, term 2", "term 12 was seen before term 2");
+    assert_eq!(
+        terms(&input).unwrap(),
+        "The term went back from 12 to 2 at n1, n2. The probe saw that by 0.020 s."
+    );
+
+    input.receipts = vec![receipt("wipe", "n1", 1, 2), receipt("wipe", "n2", 3, 4)];
+    assert_eq!(terms(&input), None, "the harness itself has removed the terms");
 }
 
 #[test]
@@ -377,7 +408,7 @@ fn a_delete_is_not_called_null() {
     }
 }
 
-fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
+pub(crate) fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
     let fault = "kill".to_owned();
     let nodes = vec![NodeId(node)];
     Injection {
@@ -468,6 +499,19 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
             ". n2 thereby lost unsynced data in db, wal/1, and 1 more. n1 thereby lost unsynced data in other"
         ),
         "{origin}"
+    );
+}
+
+#[test]
+fn an_undone_rename_is_not_called_unsynced_data() {
+    let mut receipts = [receipt("power-loss", "n2", 16, 17)];
+    receipts[0].evidence = json!({"files": {}, "names": {"n2": ["state"]}});
+    let origin =
+        origin(&crate::verdicts::evidence::injection::injections(&receipts, &[]), &receipts);
+    assert_eq!(
+        json!(origin)["fault"],
+        "n2 lost power, from 9.0 ms to 8.0 ms before the failure. \
+         n2 thereby lost the creation or rename of state, because a folder was not synced."
     );
 }
 

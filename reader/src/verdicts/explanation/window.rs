@@ -36,6 +36,8 @@ pub(in crate::verdicts) struct Window {
     pub(super) change: Option<TimedOperation>,
     /// The nodes of the change, of the last right answer, of the first wrong one and of the other operations of the proof.
     pub(super) proof_nodes: Vec<NodeId>,
+    /// The operations of the proof.
+    pub(super) rows: Vec<OperationRow>,
 }
 
 /// The groups of failures that different faults lead to.
@@ -101,6 +103,7 @@ impl Window {
             symptom,
             change: None,
             proof_nodes,
+            rows: Vec::new(),
         })
     }
 
@@ -128,6 +131,7 @@ impl Window {
             symptom,
             change,
             proof_nodes: nodes_of(proof, &[change, last_right, Some(first_wrong)]),
+            rows: proof.map(|proof| proof.operations.clone()).unwrap_or_default(),
         }
     }
 }

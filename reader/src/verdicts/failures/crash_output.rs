@@ -49,12 +49,14 @@ impl<'a> OutputLine<'a> {
 
 /// The output of one crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct CrashOutput {
     /// The other different lines: the repeated ones in a fixed order, and then the rest.
     earlier: Vec<String>,
     /// The lines of the crash itself, and then how the process ended.
     own: Vec<String>,
+    /// The number of the signal that ended the process.
     pub(super) signal: Option<i32>,
     /// The narrowest regular expression that fits this crash with other data. Empty if nothing is known of it.
     pub pattern: String,

@@ -34,6 +34,7 @@ use std::collections::BTreeSet;
 
 /// How much harm a failure does. A greater value is graver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Gravity {
     Stall,
@@ -45,7 +46,9 @@ pub enum Gravity {
 
 /// One occurrence of a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Finding {
+    /// What tells the failure from others. The id is computed from it.
     pub signature: Signature,
     /// The id with which the failure was loaded, if another run may get another id for it. No run can then show that
     /// the failure has stopped.
@@ -53,29 +56,35 @@ pub struct Finding {
     pub stored_id: Option<String>,
     /// What went wrong, in words that fit every run with this signature.
     pub title: String,
+    /// How much harm the failure does.
     pub gravity: Gravity,
     /// The name of the check that found the failure.
     pub check: String,
     /// Invalid, or unknown for a stall of a system that claims no limit.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub verdict: Verdict,
     /// What went wrong in this run, with its nodes, keys and values.
     pub headline: String,
     /// The time of the first sign. `None` if the failure has no time, as when a final check finds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<u64>"))]
     pub time: Option<Nanos>,
     /// When the state that failed was last seen to be right. The failure's window runs from here to `time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<u64>"))]
     pub seen_right: Option<Nanos>,
-    /// The ids of the few faults that the failure most likely needs, the likeliest first.
+    /// The ids in `faults.jsonl` of the few faults that the failure most likely needs, the likeliest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<u64>,
-    /// For a missed write, whether the healed cluster was asked for the resting keys, and had them all.
+    /// For a `missed-write`: whether the recovered cluster still had all keys that the run had stopped overwriting.
+    /// That speaks against a loss.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_all_resting_keys: bool,
     /// The kinds of failure that would explain this one, had the run decided them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub may_belong_to: Vec<FailureKind>,
-    /// The position of the proof among the violations of the check.
+    /// The position of the proof among the violations of the check, from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<usize>,
     /// The classes of the faults that began before the first sign, or of all faults if it has no time.

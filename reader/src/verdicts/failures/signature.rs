@@ -10,7 +10,10 @@ use std::cmp::Ordering;
 ///
 /// Plans list the ids of signatures. So a signature holds only codes and the words of the server or the user.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Signature {
+    /// The code of the kind of failure, such as `lost-write`.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub kind: FailureKind,
     /// What tells failures of one kind apart, such as the name of an assertion. Empty if the kind says all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -22,6 +25,7 @@ pub struct Signature {
 
 /// The parts by which two crashes are compared.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct CrashParts {
     /// The error without details, or else the signal. Empty if neither is known.
@@ -35,6 +39,7 @@ pub(crate) struct CrashParts {
 
 /// What a crash printed beside its error and its place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LastWordsDigest {
     /// A hash of the shapes of the lines.
     pub(crate) words: String,

@@ -47,6 +47,7 @@ pub fn judge_answers(
         writer.flush()
     });
 
+    let stored = serde_json::to_value(&check).ok();
     let proof = check.violations.into_iter().find_map(|violation| violation.explanation);
     let (what, mut details) = match proof {
         Some(proof) => (proof.headline, proof.reasons),
@@ -55,5 +56,10 @@ pub fn judge_answers(
     if let Err(error) = written {
         details.push(format!("The history was not written: {error}."));
     }
-    TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
+    TrialResult::Invalid(StateFailure {
+        kind: StateFailureKind::WrongAnswer,
+        what,
+        details,
+        check: stored,
+    })
 }

@@ -36,7 +36,7 @@
  * @property {number} end
  *
  * @typedef {{ text: string, start: number, end: number }} Band
- * @typedef {{ index: number, process: string, node: string | null, role: string, is_deposed: boolean, text: string, outcome: string,
+ * @typedef {{ index: number | null, process: string, node: string | null, role: string, is_deposed: boolean, text: string, outcome: string,
  *   is_marked: boolean, state: string, start: number, end: number | null }} Bar
  */
 

@@ -3,6 +3,8 @@
 const LINE_HEIGHT = 17, AXIS_HEIGHT = 24, BAR_HEIGHT = 10, STATE_WIDTH = 130;
 /** How much of the axis the gaps get if faults lie in them. */
 const FAULTY_GAPS_SHARE = 0.6;
+/** Elle's labels for the dependencies that have no key. The others begin with theirs, as in `rw x`. @type {Record<string, string | undefined>} */
+const EDGE_LABELS = { "real time": "rt", process: "p" };
 const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 
 /** @param {string} name @param {Record<string, string | number>} attributes @param {string} content Markup. */
@@ -43,7 +45,7 @@ class ProofDrawing {
     this.isNarrow = width < 560;
     const { length, gaps, bars, bands } = violation.drawing;
     this.hasStateColumn = !this.isNarrow && bars.some((bar) => bar.state);
-    const left = this.isNarrow ? 8 : 196, right = width - (violation.cycle.length ? 76 : 8) - (this.hasStateColumn ? STATE_WIDTH : 0);
+    const left = this.isNarrow ? 8 : 196, right = width - (violation.cycle.length ? 100 : 8) - (this.hasStateColumn ? STATE_WIDTH : 0);
     const edges = bands.flatMap(({ start, end }) => [start, end]);
     const hasFaultInGap = gaps.some(([from, to]) => edges.some((edge) => from < edge && edge < to));
     this.axis = new Axis([this.time(0), this.time(length)], [left, right], gaps.map(([from, to]) => [this.time(from), this.time(to)]),
@@ -127,7 +129,8 @@ class ProofDrawing {
       return label + this.bar(bar.start, bar.end ?? drawing.length, style) +
         (isWrong ? this.text("✗ " + explanation.objection, x, { ink: "invalid", weight: 600 }) : "");
     };
-    return tag("a", { href: "#op-" + bar.index }, this.row(names, content, isWrong, bar.state));
+    const markup = this.row(names, content, isWrong, bar.state);
+    return bar.index === null ? markup : tag("a", { href: "#op-" + bar.index }, markup);
   }
 
   /** @param {Band} band */
@@ -154,23 +157,29 @@ class ProofDrawing {
   /** Connects the end of the contradicted operation with the start of the wrong one. */
   precedence() {
     const { explanation, drawing: { bars } } = this.violation;
-    const [from, to] = [explanation.contradicted, explanation.culprit].map((index) => bars.findIndex((bar) => bar.index === index));
+    const [from, to] = [explanation.contradicted, explanation.culprit].map((index) => bars.findIndex((bar) => index !== null && bar.index === index));
     if (from < 0 || to < 0 || this.isNarrow) return "";
     const d = `M${this.x(bars[from].end ?? 0)} ${this.middles[from]}V${this.middles[to]}H${this.x(bars[to].start)}`;
     return tag("path", { d, fill: "none", stroke: colour("dim"), "stroke-dasharray": "3 3" });
   }
 
-  /** Draws the arrows of a cycle, numbered like the sentences that explain them. */
+  /** Draws the arrows of a cycle, with Elle's labels, and numbered like the sentences that explain them. */
   arrows() {
     const x = this.axis.right + 8, stroke = colour("invalid");
-    return this.violation.cycle.map(({ from, to, why }, at) => {
+    const { cycle } = this.violation;
+    const drawn = cycle.map(({ from, to, why }, at) => {
       const isDown = to > from, [start, end] = [this.middles[from] - (isDown ? 4 : 2), this.middles[to] - (isDown ? 14 : 16)];
-      const reach = isDown ? 22 : 54 - (at % 2) * 8, middle = (start + end) / 2, bend = x + (reach * 4) / 3;
-      return tag("g", {}, tag("title", {}, escapeText(why)) +
-        tag("path", { d: `M${x} ${start}C${bend} ${start} ${bend} ${end} ${x} ${end}m7 -4l-7 4l7 4`, fill: "none", stroke, "stroke-width": 1.5 }) +
-        tag("circle", { cx: x + reach, cy: middle, r: 8, fill: colour("paper"), stroke }) +
-        tag("text", { x: x + reach, y: middle + 4, "text-anchor": "middle", "font-size": 11, fill: stroke }, String(at + 1)));
-    }).join("");
+      // An arrow goes around the others if it skips a row, or returns along another.
+      const isOuter = Math.abs(to - from) > 1 || (cycle.length === 2 && !isDown);
+      const reach = isOuter ? 70 : 26, middle = (start + end) / 2, bend = x + (reach * 4) / 3;
+      const text = `${at + 1} ${EDGE_LABELS[why] ?? why.split(" ")[0]}`;
+      const path = tag("path", { d: `M${x} ${start}C${bend} ${start} ${bend} ${end} ${x} ${end}m7 -4l-7 4l7 4`, fill: "none", stroke, "stroke-width": 1.5 });
+      const label = tag("g", {}, tag("title", {}, escapeText(why)) +
+        tag("rect", { x: x + reach - 18, y: middle - 8, width: 36, height: 16, rx: 8, fill: colour("paper"), stroke }) +
+        tag("text", { x: x + reach, y: middle + 4, "text-anchor": "middle", "font-size": 11, fill: stroke }, escapeText(text)));
+      return { path, label };
+    });
+    return [...drawn.map(({ path }) => path), ...drawn.map(({ label }) => label)].join("");
   }
 
   svg() {

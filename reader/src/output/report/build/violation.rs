@@ -73,7 +73,7 @@ fn panel(
         // Any other object has a state only in an order, which need not be that of the rows.
         let step = operation.place.zip(operation.states.as_ref());
         let step = step.map(|(place, (_, after))| format!("step {place}: {after}"));
-        bar.state = value_after(bar.index).or(step).unwrap_or_default();
+        bar.state = value_after(operation.index).or(step).unwrap_or_default();
     }
 
     Some(ViolationPanel {

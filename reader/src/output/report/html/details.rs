@@ -160,10 +160,10 @@ fn moments(inputs: &Inputs) -> Option<Html> {
     };
 
     Some(html! {
-        h3 { "Injection points" }
-        p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " injection points that the nodes reached." }
+        h3 { "Moments" }
+        p { "A fault, or a simulated crash on a copy of the disk, tested " (moments.struck) " of the " (moments.seen) " moments that the nodes reached." }
         p class="note" {
-            "An injection point is a disk operation, a kind of log line or a new connection. A schedule names one as its "
+            "A moment is a disk operation, a kind of log line or a new connection. A schedule names one as its "
             code { "moment" } ". In a series, the counts include the earlier runs."
         }
         (table(&["after", "reached", "tested"], growth))

@@ -25,7 +25,7 @@ pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Html {
         None => ("verdict", paragraphs("summary", &page.paragraph)),
     };
     let exhibits = exhibits::stored(&page.checks);
-    let has_drawing = page.violations.first().is_some_and(|first| !first.operations.is_empty());
+    let has_drawing = page.violations.first().is_some_and(|first| !first.drawing.bars.is_empty());
 
     html! {
         section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
@@ -200,7 +200,7 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Html {
 
     html! {
         div class="proof" {
-            @if !violation.operations.is_empty() {
+            @if !violation.drawing.bars.is_empty() {
                 figure {
                     div class="drawing" data-violation=(number) {}
                     figcaption { (caption(violation)) }
@@ -241,7 +241,10 @@ fn caption(violation: &ViolationPanel) -> String {
         (has_states, "The right column shows the state after each drawn operation."),
         (drawing.unit == Unit::Events, "The axis counts events; no clock was used."),
         (legend.is_some(), legend.unwrap_or_default()),
-        (!violation.cycle.is_empty(), "An arrow means “must be ordered before”."),
+        (
+            !violation.cycle.is_empty(),
+            "An arrow means “must be ordered before”, because of a write-write (ww), write-read (wr) or read-write (rw) dependency, real time (rt) or the order of a process (p).",
+        ),
         (has_bars_outside_cycle, "Grey transactions show the order of the writes."),
         (!drawing.gaps.is_empty(), "Hatched parts of the axis are compressed."),
     ];

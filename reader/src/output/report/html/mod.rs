@@ -1,4 +1,4 @@
-//! Renders the page as a single HTML document: the failure, the checks, the whole run, and the details.
+//! Renders the page as a single HTML document: the failure, the whole run, the logs, the checks and the details.
 //!
 //! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
 //! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
@@ -53,18 +53,19 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Html {
     html! {
         main {
             (failure::first_screen(page, inputs))
-            (failure::exchange_table(page))
+            // This section has the proof of a broken rule.
             (raft::section(&page.checks))
-            (logs.section())
-            (messages::section(folder))
-            (failure::checks(page))
-            (failure::others(page))
             section id="timeline" tabindex="-1" {
                 (Html::from_already_escaped_const(include_str!("../assets/timeline.html")))
                 (paragraphs("note", Some(&page.operations.sampled).filter(|note| !note.is_empty())))
                 (messages::links(folder))
                 (logs.panel())
             }
+            (failure::exchange_table(page))
+            (logs.section())
+            (messages::section(folder))
+            (failure::checks(page))
+            (failure::others(page))
             (details::shards(folder))
             (details::sections(page, inputs))
             (Html::from_already_escaped_const(include_str!("../assets/legend.html")))

@@ -10,10 +10,17 @@ const NAMED_LIMIT: usize = 50;
 
 /// How much was tried, by this run and the earlier ones that it knew of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MomentCoverage {
+    /// How many moments the nodes reached.
     pub seen: usize,
+    /// How many of them a fault or a crash state has tested.
     pub struck: usize,
+    /// Up to 50 of the others.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) never_struck: Vec<Moment>,
+    /// The counts `seen` and `struck` after various `seconds`.
+    #[cfg_attr(test, schemars(with = "Vec<serde_json::Value>"))]
     pub(crate) growth: Vec<Growth>,
 }
 

@@ -16,21 +16,27 @@ pub(super) struct RaftMessage {
 
 /// The first time that a rule was broken.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RaftProof {
     pub(crate) rule: RaftRule,
     /// The node that broke the rule.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) node: NodeId,
     pub(crate) headline: String,
-    /// In the order of their times. The last one shows the violation.
+    /// The messages, in the order of their times. The last one shows the violation.
     pub(crate) steps: Vec<ProofStep>,
 }
 
 /// A message of a proof, or a restart between two of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ProofStep {
+    #[cfg_attr(test, schemars(with = "u64"))]
     pub(crate) time: Nanos,
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) from: NodeId,
     /// `None` for a restart.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub(crate) to: Option<NodeId>,
     pub(crate) text: String,
 }

@@ -62,7 +62,8 @@ impl Window {
 
     /// Returns the `effects` that fit the failure best, the likeliest first. Empty if none can be its cause.
     ///
-    /// For a loss, they include the faults that cut off or stopped a node while the change was acknowledged.
+    /// For a loss, they include the faults that cut off or stopped a node while the change was acknowledged. They end
+    /// with the last restart that [belongs to the story](Self::needs_restart) of a wrong answer.
     pub(in crate::verdicts) fn suspects(
         &self,
         effects: &[Injection],
@@ -83,7 +84,13 @@ impl Window {
 
         // Of the faults that had ended before the window, the last one says enough.
         let limit = if best_fit.is_some_and(|fit| fit.is_in_effect) { SUSPECT_LIMIT } else { 1 };
-        ranked.into_iter().take(limit).map(|(_, fault)| fault).collect()
+        let mut suspects = Vec::from_iter(ranked.into_iter().take(limit).map(|(_, fault)| fault));
+
+        let earlier = self.earlier_faults(effects);
+        let mut others = earlier.iter().filter(|fault| !suspects.contains(fault));
+        let restart = others.rfind(|fault| self.needs_restart(fault, effects)).cloned();
+        suspects.extend(restart);
+        suspects
     }
 
     /// Returns the classes of the `effects` that can be the cause of the failure.
@@ -102,8 +109,30 @@ impl Window {
 
     fn possible_causes(&self, effects: &[Injection]) -> Vec<Injection> {
         let mut faults = self.earlier_faults(effects);
-        faults.retain(|fault| self.is_in_effect(fault) || self.has_left_traces(fault));
+        faults.retain(|fault| {
+            self.is_in_effect(fault)
+                || self.has_left_traces(fault)
+                || self.needs_restart(fault, effects)
+        });
         faults
+    }
+
+    /// Returns whether a wrong answer rests on a restart, however long ago that was. That is so if the restart
+    /// interrupted an operation of the proof, or if the answering node has been cut off ever since.
+    fn needs_restart(&self, fault: &Injection, effects: &[Injection]) -> bool {
+        if !fault.ends_processes() || !matches!(self.symptom, Symptom::Loss | Symptom::WrongAnswer)
+        {
+            return false;
+        }
+        let restart = fault.end.unwrap_or(fault.start);
+        let stays_cut_off = |node: &NodeId| {
+            let mut cuts = effects
+                .iter()
+                .filter(|other| !other.cut.is_empty() && other.targets().contains(node));
+            cuts.any(|cut| cut.overlaps(restart, restart) && self.is_in_effect(cut))
+        };
+        self.rows.iter().any(|row| fault.interrupts(row))
+            || self.nodes.iter().filter(|node| fault.nodes.contains(node)).any(stays_cut_off)
     }
 
     /// Returns whether a fault was in effect in the window, or while the change was made.

@@ -30,6 +30,7 @@ fn effects(faults: &str) -> Vec<Injection> {
 }
 
 /// Returns the window from 20 to 30 s of a failure that showed at n1. n4 has acknowledged a lost change from 10 to 11 s.
+/// The proof also has a write that n4 left unanswered from 3 to 4 s.
 fn window(symptom: Symptom) -> Window {
     let change = TimedOperation {
         operation: 0,
@@ -37,6 +38,8 @@ fn window(symptom: Symptom) -> Window {
         invoked: seconds(10.0),
         completed: seconds(11.0),
     };
+    let unanswered = json!({"operation": 1, "process": "c1", "node": "n4", "text": "write 1", "outcome": "info",
+        "invoked": seconds(3.0), "completed": seconds(4.0)});
     Window {
         first_wrong: None,
         seen_right: Some(seconds(20.0)),
@@ -45,6 +48,7 @@ fn window(symptom: Symptom) -> Window {
         symptom,
         change: (symptom == Symptom::Loss).then_some(change),
         proof_nodes: vec![NodeId(1), NodeId(4)],
+        rows: vec![from_value(unanswered).unwrap()],
     }
 }
 
@@ -93,6 +97,25 @@ fn only_the_faults_that_fit_best_are_named() {
         (WrongAnswer, "kill n1 19.1 19.2; kill n1 19.4 19.5", &[1], "one restart says enough"),
         (Stall, "kill n2 21 22; kill n1 23 24; kill n1 27 28", &[1, 2], "the first comes first"),
         (Crash, "kill n2 21 22; kill n1 23 24; kill n1 27 28", &[2, 1], "the last comes first"),
+    ] {
+        assert_eq!(suspects(symptom, faults), expected, "{faults}: {why}");
+    }
+}
+
+#[test]
+fn a_restart_that_a_wrong_answer_needs_is_named_however_early() {
+    use Symptom::{Loss, WrongAnswer};
+    for (symptom, faults, expected, why) in [
+        (
+            WrongAnswer,
+            "partition n1 5 31; kill n1 6 7",
+            &[0, 1][..],
+            "n1 has reached no peer since",
+        ),
+        (WrongAnswer, "kill n1 6 7; partition n1 8 31", &[1], "n1 was connected after its restart"),
+        (WrongAnswer, "partition n1 5 31; kill n3 6 7", &[0], "another node restarted"),
+        (Loss, "kill n4 3.5 5; power-loss n4 25 26", &[1, 0], "it interrupted the write"),
+        (Loss, "kill n4 5 6; power-loss n4 25 26", &[1], "the client had already given up"),
     ] {
         assert_eq!(suspects(symptom, faults), expected, "{faults}: {why}");
     }

@@ -1,30 +1,34 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
+//!
+//! `story` explains the first state on which the server failed.
+
+mod story;
 
 use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::Injection;
+use crate::verdicts::explanation::effects;
 use crate::verdicts::failures::Finding;
-use crate::verdicts::{Check, CheckName, Doubt, Explanation, Reason, Violation, explanation};
+use crate::verdicts::{Check, CheckName, Doubt, Reason};
 use faults::{Fault, Moment, PowerLoss};
 use records::crash_states::{
     CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
 };
-use records::fatal_error::excerpt;
 use records::values::exit_status::ExitStatus;
-use records::values::text::{and_more, label, printable};
+use records::values::text::and_more;
 use std::collections::BTreeSet;
-
-/// How many lines of the server's log a violation quotes.
-const QUOTED_LINES: usize = 5;
 
 /// Returns the check, if some crash state was judged.
 pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let has_own_model = evidence.plan?.consistency == evidence.facts.history.header.consistency;
-    judge(evidence.further.states.as_deref()?, has_own_model).ok()
+    let states = evidence.further.states.as_deref()?;
+    let effects = effects(evidence.facts.injections, evidence.facts.observations);
+    judge(states, has_own_model, &effects).ok()
 }
 
 /// Returns the warnings of `coverage` for a run that meant to try crash states, and has judged none.
 pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
     let Some(states) = &evidence.further.states else { return Vec::new() };
-    judge(states, true).err().unwrap_or_default()
+    judge(states, true, &[]).err().unwrap_or_default()
 }
 
 /// The results of starting a server on each crash state.
@@ -57,7 +61,7 @@ struct FailedTrial<'a> {
 impl FailedTrial<'_> {
     /// Returns the failure, with the signature that the same crash has in a live run.
     fn distinct(&self, violation: Option<usize>) -> Finding {
-        let StateFailure { kind, what, details } = self.failure;
+        let StateFailure { kind, what, details, .. } = self.failure;
         let failure = match kind {
             StateFailureKind::WrongAnswer => Finding::of_reason(Reason::WrongData),
             StateFailureKind::NotServed => Finding::not_ready(),
@@ -76,7 +80,7 @@ impl FailedTrial<'_> {
         };
 
         Finding {
-            headline: format!("on the files in {}/, {what}", self.folder),
+            headline: format!("on the files in {}/, {}", self.folder, story::as_clause(what)),
             time: Some(self.state.time),
             violation,
             faults_before: BTreeSet::from([PowerLoss.name().to_owned()]),
@@ -134,8 +138,13 @@ fn first_start_warning(state: &CrashState, what: &str) -> String {
 }
 
 /// Returns the check, or the reasons why no state was judged.
-/// `has_own_model` says that the history is judged by the consistency model of the run's plan.
-fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
+/// `has_own_model` says that the history is judged by the consistency model of the run's plan. `effects` are the
+/// faults of the run.
+fn judge(
+    records: &[StateRecord],
+    has_own_model: bool,
+    effects: &[Injection],
+) -> Result<Check, Vec<String>> {
     let TrialTally {
         started,
         read,
@@ -164,10 +173,8 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         0 => "their data was not judged".to_owned(),
         _ => format!("the data of {read} was read and is right"),
     };
-    let message = format!(
-        "a server started on {started} crash states of {} crash points; {data}",
-        moments.len()
-    );
+    let message =
+        format!("a server started on {started} crash states of {} moments; {data}", moments.len());
     let mut check = Check::passed(CheckName::States, message).figure("read", read);
     check.details.started = Some(started);
     check.details.undecided = Some(unknown.len() as u64);
@@ -185,7 +192,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         check.message.clone_from(&check.findings[0].headline);
         check.set_reason(is_wrong_answer(first).then_some(Reason::WrongData));
         check = check.at_nodes(&[first.state.node]);
-        explain(&mut check, &first.folder, first.state, first.failure);
+        story::explain(&mut check, first, effects);
     }
     for trial in doubted {
         let remedy =
@@ -204,68 +211,27 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     Ok(check)
 }
 
-/// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.
-fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
-    let promise = explanation::promise(check, None);
-    check.violations.push(violation(folder, state, failure, promise));
-    let node = state.node;
-    let moment = state.moment.describe();
-    let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
-    if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
-        fault += " No write was lost, so a plain kill at that point is likely to do the same.";
-    }
-    explanation::Origin::of_fault(fault).store(check);
-}
-
-/// Explains how a crash state was made, how the server failed on it, and how to repeat that from its `folder`.
-fn violation(
-    folder: &str,
-    state: &CrashState,
-    failure: &StateFailure,
-    promise: String,
-) -> Violation {
-    let CrashState { node, time, survived, .. } = state;
-    let mut reasons = vec![format!(
-        "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
-        time.as_seconds(),
-    )];
-
-    let is_wrong_answer = failure.kind == StateFailureKind::WrongAnswer;
-    if is_wrong_answer {
-        reasons.extend_from_slice(&failure.details);
-    } else {
-        let log = Vec::from_iter(failure.details.iter().map(String::as_str));
-        reasons.extend(excerpt(&log, QUOTED_LINES).iter().map(|line| format!("Its log: {line}")));
-    }
-
-    reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
-    let check_hint = if is_wrong_answer {
-        format!(" {folder}/trial.jsonl is the history of that server.")
-    } else {
-        String::new()
-    };
-    reasons.push(format!(
-        "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{check_hint}"
-    ));
-
-    let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
-    let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);
-    let explanation =
-        Explanation { headline, promise, reasons: sentences.clone(), ..Explanation::default() };
-    Violation { exact: true, sentences, explanation: Some(explanation), ..Violation::default() }
-}
-
 #[cfg(test)]
 mod tests {
     use crate::verdicts::Verdict;
     use crate::verdicts::can_fail_from_missing_file;
     use crate::verdicts::checks::crash_states::*;
+    use crate::verdicts::explanation::Origin;
     use history::{Nanos, NodeId};
 
     fn crash_state(moment: Moment, form: usize) -> CrashState {
         let node = NodeId(1);
         let survived = String::new();
         CrashState { node, time: Nanos(1), moment, form, survived, is_first_start: false }
+    }
+
+    fn failed(kind: StateFailureKind) -> TrialResult {
+        TrialResult::Invalid(StateFailure {
+            kind,
+            what: String::new(),
+            details: Vec::new(),
+            check: None,
+        })
     }
 
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
@@ -275,7 +241,7 @@ mod tests {
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
         let coverage =
             |warnings| Check { warnings, ..Check::of(CheckName::Coverage, Verdict::Valid, "") };
-        judge(&Vec::from_iter(records), has_own_model).unwrap_or_else(coverage)
+        judge(&Vec::from_iter(records), has_own_model, &[]).unwrap_or_else(coverage)
     }
 
     #[test]
@@ -318,7 +284,7 @@ mod tests {
             trial(true, TrialResult::Started),
             trial(true, TrialResult::Unknown("n1 crashed: no id".to_owned())),
         ];
-        let check = judge(&records, true).unwrap();
+        let check = judge(&records, true, &[]).unwrap();
         assert_eq!(check.verdict(), Verdict::Valid);
         // States of the first start count neither as started nor as undecided.
         assert!(
@@ -332,10 +298,7 @@ mod tests {
 
     #[test]
     fn a_wrong_answer_accuses_only_under_the_model_that_judged_it() {
-        let verdict = |kind, has_own_model| {
-            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
-            last_check(vec![TrialResult::Invalid(failure)], has_own_model).verdict()
-        };
+        let verdict = |kind, has_own_model| last_check(vec![failed(kind)], has_own_model).verdict();
         assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
         assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
         assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
@@ -346,12 +309,9 @@ mod tests {
         let suspects_kill = |moment: &str, form| {
             let moment = moment.to_owned().try_into().unwrap();
             let state = crash_state(moment, form);
-            let kind = StateFailureKind::Exit;
-            let what = String::new();
-            let details = Vec::new();
-            let mut check = Check::of(CheckName::States, Verdict::Invalid, "");
-            explain(&mut check, "", &state, &StateFailure { kind, what, details });
-            explanation::Origin::lines(&[check])[0].1.contains("a plain kill")
+            let result = failed(StateFailureKind::Exit);
+            let check = judge(&[StateRecord::Trial { state, result }], true, &[]).unwrap();
+            Origin::lines(&[check])[0].1.contains("a plain kill")
         };
 
         assert!(suspects_kill("before sync a", CrashState::WHOLE));
@@ -363,12 +323,46 @@ mod tests {
     }
 
     #[test]
+    fn a_value_that_was_served_before_its_sync_is_told_and_drawn() {
+        use crate::output::terminal::{style::Style, summary};
+        use crate::verdicts::explanation::tests::{judged, kill};
+
+        // A kill interrupts the write of 2. n1 serves 2 from 20 to 25 ms, and the server on the copy has only 1.
+        let history = "write 1; write 2 timeout 2; n1:read null 2; n1:read null 1";
+        let trial = judged("kv", history, &[]).checks.remove(0);
+        let what = trial.violations[0].explanation.clone().unwrap().headline;
+        let kind = StateFailureKind::WrongAnswer;
+        let failure =
+            StateFailure { kind, what, details: Vec::new(), check: Some(serde_json::json!(trial)) };
+        let told = |form| {
+            let moment = "before sync log".to_owned().try_into().unwrap();
+            let state = CrashState { time: Nanos(27_000_000), ..crash_state(moment, form) };
+            let records =
+                [StateRecord::Trial { state, result: TrialResult::Invalid(failure.clone()) }];
+            let check = judge(&records, true, &[kill(1, 12, 17)]).unwrap();
+            let document = crate::verdicts::VerdictDocument::of("run", vec![check]);
+            let text = summary::render(&document, &summary::Context::default(), &Style::default());
+            Vec::from_iter(text.split_whitespace()).join(" ")
+        };
+
+        let text = told(CrashState::SYNCED);
+        for expected in [
+            "n1 served data that it had not synced: read → 2 for k7 before a simulated power loss, and read → 1 after it",
+            "read → 1 (on the copy)",
+            "Fault: n1 killed, from 15.0 ms to 10.0 ms before the power loss. It interrupted c1's write 2",
+        ] {
+            assert!(text.contains(expected), "{expected}: {text}");
+        }
+        let text = told(CrashState::WHOLE + 1);
+        let headline = "After a simulated power loss, two answers for k7 cannot both be right";
+        assert!(text.contains(headline), "a torn write may have destroyed synced data: {text}");
+    }
+
+    #[test]
     fn a_missing_file_can_explain_an_exit_but_no_wrong_data() {
         let kinds = [StateFailureKind::Exit, StateFailureKind::WrongAnswer];
-        let excused = kinds.map(|kind| {
-            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
-            can_fail_from_missing_file(&last_check(vec![TrialResult::Invalid(failure)], true))
-        });
+        let excused =
+            kinds.map(|kind| can_fail_from_missing_file(&last_check(vec![failed(kind)], true)));
         assert_eq!(
             excused,
             [true, false],
