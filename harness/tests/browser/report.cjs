@@ -97,7 +97,7 @@ test("the edges between transactions have Elle's labels", () => {
   // Each transaction reads the other's append.
   const address = reportOf("append", [
     [1, "txn", undefined, [["append", "x", 1], ["r", "y", [1]]]],
-    [1.1, "txn", undefined, [["append", "y", 1], ["r", "x", [1]]]],
+    [2, "txn", undefined, [["append", "y", 1], ["r", "x", [1]]]],
   ]);
   return visit(address, async (tab) => {
     assert.deepEqual(await tab.locator(".drawing g text").allTextContents(), ["1 wr", "2 wr"]);
