@@ -32,7 +32,7 @@
 //!     .assert_valid();
 //! ```
 //!
-//! `docs/test/cargo-test.md` has the whole example. A test needs only [`testing`], and [`systems`] if no file can describe
+//! `docs/test/rust.md` has the whole example. A test needs only [`testing`], and [`systems`] if no file can describe
 //! how its nodes start. The rest of this page is about the private parts.
 //!
 //! # Parts
@@ -40,7 +40,7 @@
 //! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
 //! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
 //!
-//! Most steps are in the internal crates `records`, `runner` and `reader`; `docs/internals/architecture.md` says how they
+//! Most steps are in the internal crates `records`, `runner` and `reader`; `harness/docs/architecture.md` says how they
 //! depend on each other. Each part of this crate uses only those above it.
 //!
 //! | part | answers |
