@@ -1,6 +1,6 @@
 //! The small forms of some classes: options with which a fault does less than the name of its class says.
 //!
-//! Themes draw them, and schedules can ask for them. Plans never draw them. Reports take their words from here.
+//! Bursts draw them, and schedules can ask for them. Reports take their words from here.
 
 use super::traffic::links_touching;
 use crate::class_name;

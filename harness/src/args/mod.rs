@@ -168,9 +168,9 @@ pub(crate) struct RunArgs {
     /// Runs of a series at a time; fewer if nodes starve
     #[arg(long, short, value_name = "N", default_value = "1")]
     pub(crate) jobs: u16,
-    /// Carry the moments seen and the mixes of faults played from run to run in this file; `harness help disks`
+    /// Carry the moments seen and struck from run to run in this file; `harness help disks`
     ///
-    /// With it, most runs of 20s or more explore. A series of runs uses moments.json in the folder of `--results` by default.
+    /// A series of runs uses moments.json in the folder of `--results` by default.
     #[arg(long, value_name = "FILE")]
     pub(crate) moments: Option<PathBuf>,
     /// End a run as soon as a violation is found

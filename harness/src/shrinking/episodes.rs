@@ -251,7 +251,7 @@ fn replayed_trigger(
     }
 }
 
-/// Adds what a written schedule must state, and an exploring run does by itself.
+/// Adds what a written schedule must state, and a run with drawn faults does by itself.
 fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
     if plan.tests_first_start {
         for loss in entries.iter_mut().filter(|entry| entry.fault == class_name::POWER_LOSS) {

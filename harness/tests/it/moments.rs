@@ -22,7 +22,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
         place.file(name, text.replace("dumps([key, value])", "dumps([key, value]).rjust(4095)"));
     }
 
-    // In a longer run, a crash state could fail before any strike. This seed does not explore.
+    // In a longer run, a crash state could fail before any strike.
     let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 3 --time 29s");
     let find = |words: &str| {
         let left = place.harness(words);

@@ -560,7 +560,7 @@ fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
 }
 
 #[test]
-fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
+fn the_faults_of_a_burst_are_delayed_only_as_far_as_the_claims_need() {
     let starts = |crash| {
         let mut entries = [(0, "kill"), (300, "kill"), (310, "snapshot")].map(|(ms, class)| {
             let entry = serde_json::json!({"id": ms + 1, "fault": class, "trigger": {"at": {"ms": ms}},
