@@ -34,7 +34,7 @@ const STREAM: u64 = 107;
 /// The factor for the weight of a row that has not been played.
 const UNPLAYED: u64 = 2;
 /// The factor for a row that the run owes, or that has an untested class.
-const OWED: u64 = 3;
+const OWED: u64 = 4;
 /// The further factor for such a row once the time is short, and twice for the first failover and the first outage.
 const URGENT: u64 = 1 << 24;
 /// The time that is kept for each untested class: a brief fault, and the recovery from it.

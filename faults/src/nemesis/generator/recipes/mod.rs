@@ -217,7 +217,7 @@ static GENERAL: &[Recipe] = &[
     )
     .needs(Need::Leader)
     .under(Work::Heavy(Contention)),
-    recipe("followers-return-first", 20, FOLLOWERS_RETURN_FIRST).under(Work::Heavy(Growth)),
+    recipe("followers-return-first", 12, FOLLOWERS_RETURN_FIRST).under(Work::Heavy(Growth)),
     recipe(
         "leader-returns-first",
         12,
