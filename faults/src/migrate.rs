@@ -1,9 +1,12 @@
 //! Converts the data that earlier releases stored. Only loaders call this module, and no other module knows those forms.
 
+use crate::class_name::{KILL, PAUSE};
 use crate::entry::Entry;
 use crate::environment::{Cause, Receipt};
 use crate::moments::{Catalog, Growth, Moment, MomentLog};
+use crate::network::shape::PartitionShape;
 use crate::schedule::{Round, Schedule};
+use crate::target::Target;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -58,7 +61,19 @@ impl From<FirstMomentLog> for MomentLog {
 #[must_use]
 pub fn rounds(strikes: Vec<Schedule>) -> Vec<Round> {
     let played = strikes.into_iter().filter(|schedule| !schedule.entries.is_empty());
-    played.map(|schedule| Round { name: "strike".to_owned(), schedule }).collect()
+    let name = |schedule: &Schedule| match &schedule.entries[..] {
+        [entry] if is_failover(entry) => Round::FAILOVER,
+        _ => "strike",
+    };
+    played.map(|schedule| Round { name: name(&schedule).to_owned(), schedule }).collect()
+}
+
+/// Returns whether a single fault was drawn to last until another node has taken over. Its duration is then only a limit.
+fn is_failover(entry: &Entry) -> bool {
+    let takes_away = entry.shape == Some(PartitionShape::Isolate)
+        || [KILL, PAUSE].contains(&entry.fault.as_str());
+    let hits_leader = matches!(entry.target, Target::Leader | Target::LeaderMinority);
+    takes_away && hits_leader && entry.trigger.latest().is_zero() && entry.aim().is_none()
 }
 
 /// Up to 0.5.0, the strikes had no sources, and named a log line by its first words, including folders and ids. Such a
@@ -78,6 +93,23 @@ mod tests {
     use super::*;
     use crate::moments::names::contains;
     use serde_json::json;
+
+    #[test]
+    fn a_stored_failover_is_still_one_and_a_stored_load_may_ask_for_spellings() {
+        let round = |target: &str| {
+            let how = json!({"load": {"speedup": 10, "varies_spelling": true}});
+            let pause = json!({"id": 1, "fault": "pause", "trigger": {"at": {"ms": 0}}, "duration_ms": 24000,
+                "target": target, "how": how, "seed": 1});
+            serde_json::from_value(json!({"entries": [pause]})).unwrap()
+        };
+
+        let rounds = rounds(vec![round("leader"), Schedule::default(), round("follower")]);
+        assert_eq!(
+            Vec::from_iter(rounds.iter().map(|round| &round.name)),
+            [Round::FAILOVER, "strike"]
+        );
+        assert_eq!(rounds[0].schedule.entries[0].load_change().unwrap().speedup.get(), 10);
+    }
 
     #[test]
     fn a_strike_without_a_source_still_finds_its_line() {

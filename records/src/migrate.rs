@@ -2,10 +2,11 @@
 
 use crate::plan::{Omission, OmissionCause};
 use crate::{Observation, Observed, RecordedStatus, Role};
-use faults::Round;
+use faults::{Entry, Round};
 use nix::sys::signal::Signal;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const SURVIVED_PANIC: &str = "a panic that its process survived";
 const TO_BE_RESTARTED: &str = ", to be restarted";
@@ -122,6 +123,14 @@ fn convert_rounds(plan: &mut Value) {
     if let Some(Ok(strikes)) = take(plan, "strikes").map(serde_json::from_value) {
         plan["replayed"] = json!(faults::migrate::rounds(strikes));
     }
+    // The entries name their kinds, except for a crash of all nodes that `--faults-on` has not confined.
+    if let (true, Ok(rounds)) = (is_drawn, Vec::<Round>::deserialize(&plan["rounds"])) {
+        let kinds = BTreeSet::from_iter(
+            rounds.iter().flat_map(|round| &round.schedule.entries).map(Entry::kind),
+        );
+        plan["hit_kinds"] = json!(Vec::from_iter(kinds.iter().flatten()));
+        plan["spares_kinds"] = json!(!kinds.contains(&None));
+    }
     take(plan, "strike_sources");
     take(plan, "shares");
     plan["pacing"] = pacing;
@@ -225,7 +234,27 @@ mod tests {
         let mut stored =
             json!({"plan": 1, "nodes": 5, "fault_budget": 2, "repeat_ineffective": true});
         plan(&mut stored);
-        assert_eq!(stored, json!({"plan": 1, "nodes": 5, "fault_budget": {"down": 2, "crash": 5}}));
+        assert_eq!(stored["fault_budget"], json!({"down": 2, "crash": 5}));
+        assert_eq!(stored.get("repeat_ineffective"), None);
+    }
+
+    #[test]
+    fn a_plan_of_version_3_keeps_its_kinds_and_its_limits() {
+        let kill = json!({"id": 1, "fault": "kill", "trigger": {"at": {"ms": 0}}, "duration_ms": 10, "target": "one",
+            "how": {"among": "db"}, "seed": 1});
+        let pacing = json!({"fits_classes": true, "explores": true, "keeps_keys": true, "tests_first_start": true});
+        let mut stored = json!({"plan": 3, "pacing": pacing, "shares": {"theme": 75}, "strikes": [{"entries": [kill]}],
+            "rounds": [{"name": "kill", "schedule": {"entries": [kill]}}]});
+        plan(&mut stored);
+
+        assert_eq!(stored["pacing"], json!({}), "its classes were named");
+        assert_eq!([&stored["load"]["keeps_rate"], &stored["load"]["keeps_keys"]], [false, true]);
+        assert_eq!(
+            (&stored["hit_kinds"], &stored["tests_first_start"]),
+            (&json!(["db"]), &json!(true))
+        );
+        assert_eq!(stored["replayed"][0]["schedule"], stored["rounds"][0]["schedule"]);
+        assert_eq!(stored.get("shares"), None);
     }
 
     #[test]

@@ -214,9 +214,16 @@ impl<'a> Interlude<'a> {
             if let Some(repetition) = self.vigil.await_repetition(left).await {
                 return Some(repetition);
             }
-            if let Some(round) =
-                self.generator.further(&class, left).or_else(|| self.next_listed(left))
-            {
+            // A replay goes on with the rounds that the original has played at this point.
+            let is_listed = self.listed.front().is_some_and(|round| {
+                round.name == Round::WRITTEN || round.schedule.classes().contains(&class.as_str())
+            });
+            let further = if is_listed {
+                self.next_listed(left)
+            } else {
+                self.generator.further(&class, left)
+            };
+            if let Some(round) = further {
                 return Some(self.record(round));
             }
         }

@@ -37,7 +37,7 @@ impl Round {
     }
 }
 
-/// All faults of a run, ordered by their earliest injection.
+/// The faults of a run or of a round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
     /// The faults.

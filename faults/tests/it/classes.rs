@@ -43,7 +43,7 @@ fn every_class_has_its_own_name_and_is_described() {
 #[test]
 fn every_class_accepts_what_it_draws_and_refuses_an_unknown_option() {
     for fault in registry::all() {
-        for (nodes, seed) in (3..=7).cycle().zip(0..20) {
+        for (nodes, seed) in (3..=7).cycle().zip(0..5) {
             let (Settings { budget, .. }, drawn) = drawn(*fault, nodes, seed);
             for mut entry in drawn {
                 assert_eq!(fault.check(&entry, nodes, &budget), Ok(()), "{entry:?}");

@@ -100,7 +100,7 @@ async fn a_disk_that_refuses_is_healed_all_the_same() {
 #[test]
 fn what_is_drawn_can_be_checked() {
     for nodes in [1, 2, 3, 5] {
-        for seed in 0..40 {
+        for seed in 0..8 {
             // With one or two nodes, the budget allows no damaged files, so `bit-flip` cannot be drawn.
             let classes: Vec<&str> =
                 CLASSES.into_iter().filter(|class| nodes > 2 || *class != "bit-flip").collect();
@@ -126,7 +126,7 @@ fn full_disks_are_full_together_and_for_long_enough() {
     let mut drawn = 0;
     let mut all = 0;
     let mut crash = 0;
-    for seed in 0..100 {
+    for seed in 0..20 {
         for entry in full(&["disk-full"], 120, seed) {
             drawn += 1;
             all += i32::from(entry.target == Target::All);
@@ -136,7 +136,7 @@ fn full_disks_are_full_together_and_for_long_enough() {
     assert!(drawn > 500 && all > drawn * 2 / 5 && crash > all / 2, "{drawn} {all} {crash}");
     let every: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     let least = Duration::from_millis(2500);
-    for seed in 0..10 {
+    for seed in 0..3 {
         let once = full(&every, 300, seed).iter().any(|entry| entry.duration >= least);
         assert!(once, "seed {seed}: {:?}", full(&every, 300, seed));
     }

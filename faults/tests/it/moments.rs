@@ -83,6 +83,8 @@ async fn run(seed: u64, rounds: Vec<Round>) -> MomentLog {
     };
     let environment =
         cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(1900, "rare")));
+    // A strike in a restart may try to kill a node that is not up yet.
+    environment.seen.lock().unwrap().refuses_second_kill = true;
     let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(120), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
 
@@ -140,6 +142,7 @@ async fn log_rare_states(environment: &FakeEnvironment) {
 #[tokio::test(start_paused = true)]
 async fn a_long_run_strikes_in_maintenance_and_in_the_return_from_a_long_absence() {
     let environment = cluster([]);
+    environment.seen.lock().unwrap().refuses_second_kill = true;
     let settings =
         Settings::new(&["kill", "partition", "snapshot"], 3, Duration::from_secs(1800), 1);
     let playback = Playback { strikes_moments: true, ..known_timers() };

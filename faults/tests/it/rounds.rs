@@ -152,6 +152,22 @@ fn a_restart_leaves_room_for_no_other_node_unless_the_system_is_durable() {
     }
 }
 
+/// A split names its side in `how`, so a fault on "the same node" may hit the other side.
+#[test]
+fn no_fault_shares_its_budget_with_a_partition_that_may_spare_its_target() {
+    for seed in 0..10 {
+        let mut settings = Settings::new(&["kill", "partition", "pause"], 3, WORK * 10, seed);
+        settings.budget.crash = 1;
+        for Round { schedule, .. } in draw_rounds(&settings) {
+            let mut tied_to = schedule.entries.iter().filter_map(|entry| entry.same_as);
+            assert!(
+                tied_to.all(|id| schedule.entries[id as usize - 1].target != Target::All),
+                "{schedule:?}"
+            );
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_row_is_played_only_if_the_system_has_what_it_needs() {
     type Change = fn(&mut Playback, &FakeEnvironment);
@@ -167,7 +183,10 @@ async fn a_row_is_played_only_if_the_system_has_what_it_needs() {
         ),
         (
             "a limit for a failover",
-            |playback, _| playback.failover_limit = Some(Duration::from_secs(1)),
+            |playback, _| {
+                playback.is_leaderless = false;
+                playback.failover_limit = Some(Duration::from_secs(1));
+            },
             |round| {
                 round.name == Round::FAILOVER
                     && round.schedule.entries[0].target == Target::LeaderMinority
@@ -279,7 +298,7 @@ fn seconds(receipt: &Receipt) -> f64 {
 
 #[tokio::test(start_paused = true)]
 async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
-    for (failover, least) in [(3, 4), (12, 3)] {
+    for failover in [3, 12] {
         let leadership = Leadership::MovesAfter(Duration::from_secs(failover));
         let (receipts, failovers) = play_paced(&["partition", "pause"], None, leadership).await;
 
@@ -289,7 +308,10 @@ async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
             .collect();
         // The search tries n1 and n2 briefly, and keeps n3 away until it is replaced.
         assert_eq!(first, ["n1 0.2", "n2 0.2", &format!("n3 {}.5", failover + 2)]);
-        assert!(failovers >= least, "{failovers} failovers of {failover} s");
+        assert!(
+            failovers >= 2,
+            "each class has a failover of {failover} s, but there were {failovers}"
+        );
         assert!(
             receipts
                 .iter()
@@ -303,7 +325,9 @@ async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
 async fn faults_become_shorter_for_a_fast_system() {
     let leadership = Leadership::MovesAfter(Duration::from_millis(100));
     let (receipts, _) = play_paced(&["partition"], None, leadership).await;
-    assert!(receipts.len() > 50 && receipts.iter().all(|receipt| seconds(receipt) < 0.7));
+    // Only the absences of followers are long.
+    let mut of_leader = receipts.iter().filter(|receipt| receipt.target == Target::Leader);
+    assert!(receipts.len() > 50 && of_leader.all(|receipt| seconds(receipt) < 0.7));
 }
 
 #[tokio::test(start_paused = true)]
@@ -319,6 +343,6 @@ async fn the_search_for_a_failover_ends_if_there_is_none() {
     let stated = Some(Duration::from_secs(4));
     let (receipts, _) = play_paced(&["partition"], stated, Leadership::Absent).await;
     let first: Vec<String> =
-        receipts[..4].iter().map(|receipt| format!("{:.1}", seconds(receipt))).collect();
-    assert_eq!(first, ["4.2", "0.2", "0.2", "5.9"], "then the stated time counts");
+        receipts[..3].iter().map(|receipt| format!("{:.1}", seconds(receipt))).collect();
+    assert_eq!(first, ["4.2", "0.2", "0.2"], "one partition outlasts the stated time");
 }

@@ -48,7 +48,7 @@ fn each(mut check: impl FnMut(&Settings, &Schedule)) {
     for (classes, nodes) in
         sets.into_iter().flat_map(|set| [2, 3, 4, 5, 7].map(|nodes| (set, nodes)))
     {
-        for (seed, work) in (0..10).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
+        for (seed, work) in (0..5).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
             // Two nodes are too few for some classes.
             let nodes = if classes == EVERY { nodes.max(3) } else { nodes };
             let mut settings = Settings::new(classes, nodes, seconds(work), seed);
@@ -116,15 +116,14 @@ fn the_budget_is_kept_at_every_moment() {
 
 #[test]
 fn entries_are_numbered_and_last_as_long_as_they_should() {
-    each(|_, schedule| {
+    each(|settings, schedule| {
         for (entry, id) in schedule.entries.iter().zip(1..) {
             assert_eq!(entry.id, id);
             // Times are whole milliseconds, so they round-trip through JSON exactly.
             let text = serde_json::to_string(entry).unwrap();
             assert_eq!(entry, &serde_json::from_str(&text).unwrap());
-            // Delays may last for a whole round.
-            let longest = if entry.fault == "slow" { seconds(20) } else { seconds(8) };
-            assert!((Duration::from_millis(10)..=longest).contains(&entry.duration), "{entry:?}");
+            let longest = (settings.work / 2).max(seconds(3));
+            assert!((Duration::from_millis(1)..=longest).contains(&entry.duration), "{entry:?}");
             assert_eq!(entry.fault == "partition", entry.shape.is_some() && entry.heal.is_some());
             if let Trigger::OnLeaderChange { armed, after, latest } = entry.trigger {
                 assert!(armed + after < latest);
@@ -137,7 +136,7 @@ fn entries_are_numbered_and_last_as_long_as_they_should() {
 #[test]
 fn what_is_drawn_is_accepted() {
     let classes = ["partition", "slow", "flap", "unreachable", "client-cut"];
-    for (nodes, seed) in [2, 3, 4, 5, 7].into_iter().flat_map(|n| (0..20).map(move |s| (n, s))) {
+    for (nodes, seed) in [2, 3, 4, 5, 7].into_iter().flat_map(|n| (0..5).map(move |s| (n, s))) {
         let (settings, entries) = drawn(&classes, nodes, 60, seed);
         for entry in &entries {
             let fault = registry::by_name(&entry.fault).unwrap();

@@ -12,7 +12,7 @@ use crate::fault::{Capability, Draft, Fault};
 use crate::nemesis::Playback;
 use crate::network::link::Heal;
 use crate::network::pace::AcceptPolicy;
-use crate::network::shape::PartitionShape;
+use crate::network::shape::PartitionShape::{Isolate, OneWayIn, OneWayOut, Split};
 use crate::random::Random;
 use crate::schedule::settings::Settings;
 use crate::target::Target;
@@ -118,8 +118,10 @@ impl Builder<'_> {
     /// Lets the class draw a fault, and overrides what the step states. The entry has the duration of the draft.
     fn draw_entry(&mut self, fault: &dyn Fault, step: &Step) -> Option<Entry> {
         let Settings { nodes, budget, .. } = self.settings;
-        // Faults of many nodes leave little room for others, and take long to heal.
-        let prefers_one_node = self.random.chance(75);
+        // A crash of many nodes leaves little room for the other faults of a theme.
+        let prefers_one_node = matches!(step.class, Choice::Theme)
+            && fault.class().takes_down
+            && self.random.chance(75);
         let is_suited = |draft: &Draft| match step.target {
             Some(target) => draft.target == target,
             None => !prefers_one_node || draft.target.size(*nodes) == 1,
@@ -136,7 +138,8 @@ impl Builder<'_> {
             draft.target = target;
             draft.shape = step.shape;
         }
-        if matches!(step.class, Choice::Theme) {
+        // A small form tests less than its class, and a short run may have no other fault of it.
+        if matches!(step.class, Choice::Theme) && self.playback.load.is_some() {
             SmallForm::vary(fault, &mut draft, self.environment, self.random);
         }
 
@@ -148,7 +151,7 @@ impl Builder<'_> {
             // The kernel retries an unanswered connection attempt only after a second, which is longer than most rounds.
             Partition::set_accept_policy(&mut how, AcceptPolicy::Serve);
         }
-        if shape == Some(PartitionShape::Split) {
+        if shape == Some(Split) {
             Partition::draw_side(&mut how, *nodes, self.random);
         }
         if fault.class().is_own && step.length == Length::Throughout {
@@ -156,7 +159,7 @@ impl Builder<'_> {
         }
 
         // A step that holds back answers, or the messages that an earlier step has caused, must deliver them.
-        let holds_messages = step.same_as.is_some() || shape == Some(PartitionShape::OneWayIn);
+        let holds_messages = step.same_as.is_some() || shape == Some(OneWayIn);
         let heal = match heal {
             Some(_) if shape.is_some() && self.playback.loses_messages => Some(Heal::Cut),
             Some(_) if holds_messages => step.heal.or(Some(Heal::Deliver)),
@@ -239,7 +242,12 @@ impl Builder<'_> {
         // The system may allow its own command only for one role.
         let keeps_role = fault.class().is_own && entry.target != Target::One;
         let is_later = earlier.trigger.latest() <= entry.trigger.earliest();
-        if is_wanted && is_later && !keeps_role && earlier.aim().is_none() {
+        // Other shapes need not cut off their target, so a budget could not count the two faults as one.
+        let counts_once =
+            earlier.shape.is_none_or(|shape| matches!(shape, Isolate | OneWayIn | OneWayOut));
+        let is_durable = self.settings.budget.survives_outage(self.settings.nodes);
+        let is_allowed = counts_once || (is_durable && !claims::any_loses_files(&self.entries));
+        if is_wanted && is_later && is_allowed && !keeps_role && earlier.aim().is_none() {
             entry.same_as = Some(earlier.id);
         }
     }

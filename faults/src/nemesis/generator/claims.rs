@@ -15,7 +15,7 @@ pub(super) fn allow(entries: &[Entry], settings: &Settings) -> bool {
     let faults = Vec::from_iter(
         entries.iter().filter_map(|entry| Some((entry, registry::by_name(&entry.fault)?))),
     );
-    if budget.survives_outage(*nodes) && !faults.iter().any(|(_, fault)| loses_files(*fault)) {
+    if budget.survives_outage(*nodes) && !any_loses_files(entries) {
         return true;
     }
 
@@ -40,6 +40,10 @@ fn shares_nodes(entry: &Entry, faults: &[(&Entry, &dyn Fault)]) -> bool {
     faults.iter().any(|(earlier, fault)| {
         entry.same_as == Some(earlier.id) && (earlier.shape.is_some() || fault.class().takes_down)
     })
+}
+
+pub(super) fn any_loses_files(entries: &[Entry]) -> bool {
+    entries.iter().filter_map(|entry| registry::by_name(&entry.fault)).any(loses_files)
 }
 
 /// Returns whether a node may return from a fault of this class without all that it had synced. The built-in change of

@@ -15,7 +15,7 @@ mod times;
 
 use super::Playback;
 use super::failover::Failover;
-use crate::classes::registry;
+use crate::classes::SmallForm;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Environment, Receipt};
 use crate::fault::Fault;
@@ -35,8 +35,11 @@ const STREAM: u64 = 107;
 const UNPLAYED: u64 = 2;
 /// The factor for a row that the run owes, or that has an untested class.
 const OWED: u64 = 4;
-/// The further factor for such a row once the time is short, and twice for the first failover and the first outage.
-const URGENT: u64 = 1 << 24;
+/// The further factor for such a row once the time is short.
+const URGENT: u64 = 1 << 16;
+/// The weights of a row that comes before all others, and of one that comes even before that.
+const NEXT: u64 = 1 << 44;
+const FIRST: u64 = 1 << 60;
 /// The time that is kept for each untested class: a brief fault, and the recovery from it.
 const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
 /// The time is short once less is left than so many times what the run owes.
@@ -143,8 +146,10 @@ impl<'a> Generator<'a> {
     pub(super) fn further(&mut self, class: &str, left: Duration) -> Option<Round> {
         let turn =
             *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
-        let is_single =
-            |row: &Row| row.classes == [class] && (row.recipe.is_owed || row.subject.is_some());
+        let is_single = |row: &Row| {
+            let is_whole_test = row.recipe.is_owed && row.recipe.need != Some(Need::Shutdown);
+            row.classes == [class] && (is_whole_test || row.subject.is_some())
+        };
         let mut places =
             Vec::from_iter((0..self.table.len()).filter(|place| is_single(&self.table[*place])));
         let skipped = (turn as usize - 1).checked_rem(places.len())?;
@@ -154,7 +159,8 @@ impl<'a> Generator<'a> {
 
     /// Takes note of a round that has ended, whether it was drawn here or not.
     pub(super) fn learn(&mut self, round: &Schedule, receipts: &[Receipt]) {
-        for receipt in receipts.iter().filter(|receipt| receipt.effective) {
+        let is_whole = |receipt: &&Receipt| SmallForm::of(&receipt.fault, &receipt.how).is_none();
+        for receipt in receipts.iter().filter(is_whole).filter(|receipt| receipt.effective) {
             self.untested.remove(receipt.fault.as_str());
         }
         self.strikes.learn(&round.entries, receipts);
@@ -177,11 +183,19 @@ impl<'a> Generator<'a> {
         let is_first_failover =
             self.table.iter().position(|row| row.recipe.name == Round::FAILOVER) == Some(place);
         if is_first_failover && self.failover.must_measure() {
-            return URGENT * URGENT;
+            return FIRST;
         }
 
         if is_short && row.recipe.name == Round::OUTAGE && !row.is_played {
-            return URGENT * URGENT / 16;
+            return NEXT;
+        }
+
+        // A cluster that has just started need only survive the loss of one node.
+        let has_had_failover =
+            self.table.iter().any(|row| row.recipe.name == Round::FAILOVER && row.is_played);
+        if row.recipe.need == Some(Need::Minority) && !row.is_played {
+            // Its proof may need a rest and a repetition, so it comes right after that.
+            return if has_had_failover { NEXT } else { 0 };
         }
 
         let mut weight = row.recipe.weight;
@@ -304,10 +318,8 @@ impl<'a> Generator<'a> {
         let mut entries = builder.build(recipe, is_plain)?;
 
         // A class may need writes for its first effect, and a rebuilt node to show that it follows.
-        let needs_writes = entries.iter().any(|entry| {
-            self.untested.contains_key(entry.fault.as_str())
-                || registry::by_name(&entry.fault).is_some_and(claims::loses_files)
-        });
+        let is_untested = |entry: &Entry| self.untested.contains_key(entry.fault.as_str());
+        let needs_writes = entries.iter().any(is_untested) || claims::any_loses_files(&entries);
         let load = match (recipe.load, self.playback.load) {
             (Work::Heavy(mix), Some(limits)) => LoadChange::heavy(mix, limits),
             (Work::Random, Some(limits)) => {
@@ -350,7 +362,7 @@ fn is_possible(
                 && !playback.has_shards
         }
         Need::Outage => playback.tests_outage,
-        Need::Shutdown => environment.can_shut_down(),
+        Need::Shutdown => environment.can_shut_down() && playback.load.is_some(),
         Need::Leases => playback.has_leases,
         Need::Raft => environment.messages().is_some_and(|messages| messages.reads_raft()),
         Need::Shards => playback.has_shards,

@@ -35,7 +35,7 @@ pub(super) enum Need {
     Minority,
     /// The run must test a crash of all nodes.
     Outage,
-    /// A node can be asked to stop.
+    /// A node can be asked to stop, and the run is long enough to vary its load.
     Shutdown,
     /// The clients hold leases.
     Leases,
@@ -77,7 +77,8 @@ pub(super) struct Step {
 #[derive(Clone, Copy)]
 pub(super) enum Choice {
     Class(&'static str),
-    /// One of these weighted steps gives the class, the shape, the options and, by default, the target.
+    /// One of these weighted steps gives the class, the shape, the heal and the options. It gives the target unless the
+    /// outer step has one.
     OneOf(&'static [(u64, Step)]),
     /// Like `OneOf`, with the first step whose class the run has.
     FirstOf(&'static [Step]),
@@ -89,7 +90,8 @@ pub(super) enum Choice {
     Maintenance,
 }
 
-/// The time from which a step's delay counts. A number is the index of an earlier step.
+/// The time from which a step's delay counts. A number is the index of an earlier step, so a first step begins
+/// with the round. It is not optional.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Start {
     Round,
@@ -102,7 +104,7 @@ pub(super) enum Start {
     NewLeader(Option<usize>),
 }
 
-/// How long a fault lasts. No fault is shorter than its class needs for an effect.
+/// How long a fault lasts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Length {
     Between(u64, u64),

@@ -75,6 +75,7 @@ fn hits_leader(step: &Step) -> bool {
     match (step.target, step.class) {
         (Some(target), _) => matches!(target, Target::Leader | Target::LeaderMinority),
         (None, Choice::OneOf(steps)) => steps.iter().any(|(_, inner)| hits_leader(inner)),
+        (None, Choice::FirstOf(steps)) => steps.iter().any(hits_leader),
         (None, _) => false,
     }
 }

@@ -180,8 +180,8 @@ fn explanations_are_true_and_name_the_planted_cause() {
         if bug == Bug::DivergesInRestart {
             system = system.digesting_at_indexes();
         }
-        // Only the plan of a whole minute has themes.
-        let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
+        // A short plan would spend its time on testing each class.
+        let system = system.ending_after(Duration::from_secs(14)).fail_fast();
         let run = system.run(&format!("{FLAGS} --seed {seed}"));
 
         let counts = &mut all_counts[seed % Bug::ALL.len()];

@@ -297,7 +297,9 @@ impl Plan {
     pub(super) fn check_schedule(&self) -> Result<(), Failure> {
         let system = &**self.system();
         let machines = self.machines()?;
-        self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
+        // A drawn round may have come after the planned time.
+        let extension = if self.draws_rounds() { Self::LONGEST_EXTENSION } else { Duration::ZERO };
+        self.schedules().try_for_each(|schedule| check_entries(schedule, self.time + extension))?;
 
         let mut kinds = system.kinds(self.nodes);
         for class in self.classes().collect::<BTreeSet<_>>() {

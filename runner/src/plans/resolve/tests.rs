@@ -111,7 +111,11 @@ fn a_run_of_all_with_time_for_many_elections_has_fast_rounds() {
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
         plan.check().unwrap();
 
-        plan.replayed = vec![round_of(json!({"fault": "kill", "target": "one", "same_as": 99}))];
+        plan.replayed = vec![round_of(json!({"fault": "kill", "target": "one"}))];
+        plan.replayed[0].schedule.entries[0].duration = plan.time * 2;
+        plan.check().expect("a round after the planned time may be longer than that");
+
+        plan.replayed[0].schedule.entries[0].same_as = Some(99);
         assert!(plan.check().is_err(), "no entry has the id 99");
     }
 

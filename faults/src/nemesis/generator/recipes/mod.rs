@@ -111,9 +111,18 @@ static GENERAL: &[Recipe] = &[
         .needs(Need::Leader)
         .owed(),
     recipe(Round::FAILOVER, 4, &[fault(KILL, Leader).lasts(1000, 1250)]).needs(Need::Leader).owed(),
-    recipe(Round::FAILOVER, 8, &[SILENCE.on(LeaderMinority).lasts(1000, 1250)])
-        .needs(Need::Minority)
-        .owed(),
+    recipe(
+        Round::FAILOVER,
+        8,
+        &[any(FirstOf(&[
+            isolate(LeaderMinority),
+            fault(PAUSE, LeaderMinority),
+            fault(KILL, LeaderMinority),
+        ]))
+        .lasts(1000, 1250)],
+    )
+    .needs(Need::Minority)
+    .owed(),
     // Loses the writes that were acknowledged just before. The time varies, so that it meets any phase of a periodic flush.
     recipe(
         Round::OUTAGE,
@@ -138,7 +147,7 @@ static GENERAL: &[Recipe] = &[
     // Knows no bug: a few random classes meet in any order, without a recovery between them.
     recipe(
         "burst",
-        60,
+        110,
         &[
             ACTION.at(15, 200),
             ACTION.inside(0).near(0).sometimes(80),

@@ -87,6 +87,12 @@ impl Simulation {
         self.playing(plan)
     }
 
+    /// Ends the work after this time, however long the plan is.
+    pub(crate) fn ending_after(mut self, time: Duration) -> Self {
+        self.options.work_limit = Some(time);
+        self
+    }
+
     /// Plays this plan. Of the flags, only the system and the seed count.
     pub(crate) fn playing(self, plan: PlanRecord) -> Self {
         Self { recorded: Some(plan), ..self }

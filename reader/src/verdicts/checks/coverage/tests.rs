@@ -40,7 +40,11 @@ fn plan(receipts: &[Receipt]) -> PlanRecord {
     let mut faults = Vec::from_iter(receipts.iter().map(|receipt| receipt.fault.clone()));
     faults.dedup();
     let plan = serde_json::from_str(include_str!("../../../../testdata/report/valid/plan.json"));
-    PlanRecord { faults, rounds: Vec::new(), omitted: Vec::new(), ..plan.unwrap() }
+    let rounds = vec![faults::Round {
+        name: faults::Round::WRITTEN.to_owned(),
+        schedule: Default::default(),
+    }];
+    PlanRecord { faults, rounds, omitted: Vec::new(), ..plan.unwrap() }
 }
 
 fn phases() -> [Observation; 4] {
@@ -296,15 +300,13 @@ fn a_pass_says_how_close_it_came_to_its_seeded_bug() {
     }
 }
 
-/// Returns plans with these faults: as the user names them, and as paced and as fast rounds of `--faults all` choose them.
-fn named_and_chosen(faults: &[&str]) -> [PlanRecord; 3] {
+/// Returns plans with these faults: as the user writes them, and as `--faults all` chooses them.
+fn named_and_chosen(faults: &[&str]) -> [PlanRecord; 2] {
     let faults = Vec::from_iter(faults.iter().map(ToString::to_string));
     let named = PlanRecord { faults, ..plan(&[]) };
-    let rounds = vec![faults::Round { name: "flap".to_owned(), schedule: Default::default() }];
-    let fast = PlanRecord { rounds, ..named.clone() };
-    let mut paced = fast.clone();
-    paced.pacing.may_omit = true;
-    [named, paced, fast]
+    let mut chosen = PlanRecord { rounds: Vec::new(), ..named.clone() };
+    chosen.pacing.may_omit = true;
+    [named, chosen]
 }
 
 /// Returns the whole check `coverage` of a run whose workload's check is `search`.
