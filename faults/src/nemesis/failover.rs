@@ -94,6 +94,11 @@ impl Failover {
         self.can_measure && self.measured.is_empty()
     }
 
+    /// Returns whether the last measuring round has hit a node that nobody missed, and other nodes are left to try.
+    pub(super) fn is_searching(&self) -> bool {
+        self.unmissed > 0
+    }
+
     /// Returns whether a round ends when other nodes have taken over. That takes a single node to watch.
     pub(super) fn is_measured_by(&self, round: &Round) -> bool {
         let [entry] = &round.schedule.entries[..] else { return false };

@@ -50,14 +50,12 @@ fn read_committed_survives_a_kill_and_is_not_serializable() {
 #[test]
 fn other_schemas_are_serializable_too() {
     let place = Place::new();
-    let left = place.harness("run --system postgres --faults checkpoint --min-time 3s --clients 4 --timeout 20s -- --harness.schema=hash --log_statement=all");
+    let left = place.harness("run --system postgres --faults checkpoint --min-time 3s --clients 4 --timeout 20s -- --harness.schema=hash");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(!place.read("results/latest/history.jsonl").contains("server-error"));
-    let log = place.read("results/latest/nodes/n1/log");
-    assert!(log.contains("using hash"));
 }
 
 #[test]

@@ -196,7 +196,7 @@ fn a_plan_of_another_version_is_refused() {
     place.file(&format!("{RUN}/plan.json"), "{\"plan\":9}");
     let left = place.harness(&format!("check {RUN}"));
     assert_eq!(left.code, 254, "{left:?}");
-    assert!(left.stderr.contains("its format version is 9, known are 1 to 3"), "{left:?}");
+    assert!(left.stderr.contains("its format version is 9, known are 1 to 4"), "{left:?}");
 }
 
 /// A counterexample must stay invalid when checked without the flags that found it.
@@ -253,6 +253,6 @@ fn a_run_with_a_plan_of_another_version_is_judged_and_not_played() {
     assert_eq!(verdicts(&left)[0], ("linearizable".to_owned(), "valid".to_owned()));
     let left = place.harness(&format!("run --replay {RUN}"));
     assert_eq!(left.code, 254, "{left:?}");
-    let said = "its format version is 1, and this version of harness plays versions 2 to 3";
+    let said = "its format version is 1, and this version of harness plays versions 2 to 4";
     assert!(left.stderr.contains(said) && left.stderr.contains("harness check RUN"), "{left:?}");
 }

@@ -6,6 +6,8 @@ use records::values::exit::Failure;
 use std::time::Duration;
 
 const CLIENTS: std::ops::RangeInclusive<u64> = 1..=1_000;
+/// A request through a slow node is delayed six times: between the client and that node, to the leader, and for a quorum.
+const SLOW_NODE_ATTEMPT: Duration = Duration::from_millis(300);
 const RATE: std::ops::RangeInclusive<u64> = 1..=100_000;
 const KEYS: std::ops::RangeInclusive<u64> = 1..=10_000;
 /// The allowed clock drift for leases, in parts per million. With more drift, a lease would expire before the next
@@ -34,6 +36,13 @@ pub(super) fn check_ranges(
     check_durations(request)?;
     if let Some(node) = request.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {
         return Err(Failure::usage(format!("`--slow-node {node}`: the nodes are n1 to n{nodes}")));
+    }
+    if request.slow_node.is_some() && request.attempt.is_some_and(|time| time < SLOW_NODE_ATTEMPT) {
+        let least = records::values::duration::text(SLOW_NODE_ATTEMPT);
+        return Err(Failure::usage(
+            "`--timeout` is too short for `--slow-node`: that node could never answer in time",
+        )
+        .hint(format!("give at least {least}, or leave out `--timeout`")));
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ mod times;
 
 use super::Playback;
 use super::failover::Failover;
+use crate::class_name::KILL;
 use crate::classes::SmallForm;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Environment, Receipt};
@@ -69,6 +70,8 @@ pub(super) struct Generator<'a> {
     playback: &'a Playback,
     environment: &'a dyn Environment,
     table: Vec<Row>,
+    /// The row of the last round that was drawn.
+    last: Option<usize>,
     random: Random,
     strikes: Strikes,
     /// The classes that have had no effect, each with the number of its own rounds.
@@ -113,6 +116,7 @@ impl<'a> Generator<'a> {
             playback,
             environment,
             table,
+            last: None,
             random: Random::new(settings.seed, STREAM),
             strikes: Strikes::default(),
             further_turns: BTreeMap::new(),
@@ -182,11 +186,18 @@ impl<'a> Generator<'a> {
         let row = &self.table[place];
         let is_first_failover =
             self.table.iter().position(|row| row.recipe.name == Round::FAILOVER) == Some(place);
-        if is_first_failover && self.failover.must_measure() {
+        // A round that has not met the unknown leader is repeated for the next node. With restarts, that would take too long.
+        let is_repeated =
+            self.failover.is_searching() && self.last == Some(place) && row.classes != [KILL];
+        if is_repeated || (is_first_failover && self.failover.must_measure()) {
             return FIRST;
         }
 
-        if is_short && row.recipe.name == Round::OUTAGE && !row.is_played {
+        // No other round shows what these two do, and a short run would seldom draw them.
+        if is_short
+            && [Round::OUTAGE, recipes::FOLLOWER_CUT].contains(&row.recipe.name)
+            && !row.is_played
+        {
             return NEXT;
         }
 
@@ -291,6 +302,7 @@ impl<'a> Generator<'a> {
         }
 
         self.table[place].is_played = true;
+        self.last = Some(place);
         if let Some(attempts) = subject.and_then(|fault| self.untested.get_mut(fault.name())) {
             *attempts += 1;
         }

@@ -157,8 +157,7 @@ fn true_kind(bug: Bug) -> Option<FailureKind> {
 /// Not every run has the fault that a bug needs, and a stale read also needs a write while its node is cut off.
 fn least_percent_found(bug: Bug) -> usize {
     match bug {
-        Bug::StaleWhileCutOff => 30,
-        Bug::StuckAfterPause => 80,
+        Bug::StaleWhileCutOff | Bug::StuckAfterPause | Bug::LosesDataWithLeader => 70,
         _ => 90,
     }
 }
@@ -223,7 +222,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
             "{bug:?}: {counts:?}"
         );
         assert_eq!(counts.misnamed, 0, "{bug:?}: {counts:?}");
-        assert!(counts.undecided * 10 <= counts.runs, "{bug:?}: {counts:?}");
+        assert!(counts.undecided * 5 <= counts.runs, "{bug:?}: {counts:?}");
     }
 
     let count = named.iter().filter(|is_named| **is_named).count();

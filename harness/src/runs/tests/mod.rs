@@ -270,7 +270,7 @@ fn nothing_is_green_or_fixed_without_evidence() {
 
     // A harness that never passes anything would get this far.
     if (seed, drawn) == (DEFAULT_SEED, DRAWN) {
-        assert_eq!(counts.get(&Outcome::RightlyGreen), Some(&1));
+        assert_eq!(counts.get(&Outcome::RightlyGreen), Some(&2));
         assert_eq!(counts.get(&Outcome::RightlyFixed), Some(&1));
     }
 }

@@ -91,7 +91,7 @@ pub(super) fn some_of_all(
     let count = core.len() + drawn.len();
     let time = duration::text(time);
     let reason =
-        format!("{time} is too short for more than {count} classes; a longer `--time` tests more");
+        format!("{time} has room for only {count} of the classes; a longer `--time` tests more");
     let not_drawn = others.iter().filter(|class| !drawn.contains(class));
     let omitted = not_drawn.map(|class| Omission {
         fault: class.clone(),

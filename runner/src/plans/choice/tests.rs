@@ -50,7 +50,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         }
         assert_eq!(
             left[0].reason,
-            "30s is too short for more than 10 classes; a longer `--time` tests more"
+            "30s has room for only 10 of the classes; a longer `--time` tests more"
         );
         played.extend(chosen);
     }

@@ -236,6 +236,10 @@ fn what_is_wrong_is_said() {
         ("--time 0s", "`--time 0s` is out of range: 1s to 24h"),
         ("--timeout 0s", "`--timeout 0s` is out of range"),
         ("--lease-drift 400001", "`--lease-drift 400001` is out of range: 0 to 400000"),
+        (
+            "--slow-node n2 --timeout 100ms",
+            "`--timeout` is too short for `--slow-node`: that node could never answer in time",
+        ),
         ("--slow-node n6", "`--slow-node n6`: the nodes are n1 to n5"),
         (
             "--system etdc",

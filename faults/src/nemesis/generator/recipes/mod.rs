@@ -35,6 +35,8 @@ pub(super) static STIRRING: [Step; 2] = [
     DELAYS.sometimes(45),
 ];
 
+pub(super) const FOLLOWER_CUT: &str = "follower-cut";
+
 /// Stands for the index of the step before.
 const LAST: usize = usize::MAX;
 
@@ -107,10 +109,12 @@ const FOLLOWERS_RETURN_FIRST: &[Step] = &[
 static GENERAL: &[Recipe] = &[
     // The first of these rows that a run has measures the failover time.
     recipe(Round::FAILOVER, 14, &[isolate(Leader).lasts(1000, 1250)]).needs(Need::Leader).owed(),
-    recipe(Round::FAILOVER, 8, &[fault(PAUSE, Leader).lasts(1000, 1250)])
+    recipe(Round::FAILOVER, 12, &[fault(PAUSE, Leader).lasts(1000, 1250)])
         .needs(Need::Leader)
         .owed(),
-    recipe(Round::FAILOVER, 4, &[fault(KILL, Leader).lasts(1000, 1250)]).needs(Need::Leader).owed(),
+    recipe(Round::FAILOVER, 10, &[fault(KILL, Leader).lasts(1000, 1250)])
+        .needs(Need::Leader)
+        .owed(),
     recipe(
         Round::FAILOVER,
         8,
@@ -139,7 +143,7 @@ static GENERAL: &[Recipe] = &[
     .unscaled()
     .owed(),
     // A follower that is cut off returns stale values at once or never.
-    recipe("follower-cut", 3, &[isolate(Follower).lasts(1500, 2000)]).owed(),
+    recipe(FOLLOWER_CUT, 3, &[isolate(Follower).lasts(1500, 2000)]).owed(),
     recipe("orderly-stop", 1, &[fault(KILL, One).with(r#"{"orderly":true}"#)])
         .needs(Need::Shutdown)
         .unscaled()
