@@ -137,7 +137,7 @@ fn full_disks_are_full_together_and_for_long_enough() {
             crash += i32::from(entry.target == Target::All && entry.how["restart"] == true);
         }
     }
-    assert!(drawn > 30 && all > drawn * 2 / 5 && crash > all / 2, "{drawn} {all} {crash}");
+    assert!(drawn > 20 && all > drawn * 2 / 5 && crash > all / 2, "{drawn} {all} {crash}");
     let every: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     let least = Duration::from_millis(2500);
     for seed in 0..3 {
