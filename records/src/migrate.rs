@@ -124,7 +124,7 @@ fn convert_rounds(plan: &mut Value) {
         plan["replayed"] = json!(faults::migrate::rounds(strikes));
     }
     // The entries name their kinds, except for a crash of all nodes that `--faults-on` has not confined.
-    if let (true, Ok(rounds)) = (is_drawn, Vec::<Round>::deserialize(&plan["rounds"])) {
+    if is_drawn && let Ok(rounds) = Vec::<Round>::deserialize(&plan["rounds"]) {
         let kinds = BTreeSet::from_iter(
             rounds.iter().flat_map(|round| &round.schedule.entries).map(Entry::kind),
         );

@@ -64,7 +64,7 @@ pub(super) struct Failover {
 }
 
 impl Failover {
-    /// `kind` has the settings of the nodes whose failover can be measured, if there are any.
+    /// `kind` has the settings of the nodes to measure, or is `None` if no node can fail over.
     pub(super) fn new(kind: Option<&Settings>, playback: &Playback) -> Self {
         Self {
             election: playback.election,

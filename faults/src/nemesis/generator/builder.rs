@@ -188,7 +188,8 @@ impl Builder<'_> {
             Start::Round => delay,
             Start::Inside(index) => {
                 let outer = self.earlier(index);
-                let (start, length) = (outer.trigger.latest(), outer.duration);
+                let start = outer.trigger.latest();
+                let length = outer.duration;
                 start + self.random.between(delay, length)
             }
             Start::AfterHeal(index) => self.healed(self.earlier(index)) + delay,

@@ -263,7 +263,7 @@ impl<'a> Generator<'a> {
             rest_before(&mut entries);
         }
         let hits_all_kinds = recipe.need == Some(Need::Outage) && !self.playback.spares_kinds;
-        if let Some(kind) = settings.kind.as_ref().filter(|_| !hits_all_kinds) {
+        if !hits_all_kinds && let Some(kind) = &settings.kind {
             entries.iter_mut().for_each(|entry| kind.adopt(entry));
         }
 

@@ -25,7 +25,7 @@ fn resolve(words: &str) -> Result<Plan, String> {
     })
 }
 
-/// Returns a recorded round of one second, whose only entry has these fields.
+/// Returns a recorded round of one second. Its only entry has these fields.
 fn round_of(mut entry: serde_json::Value) -> faults::Round {
     entry["id"] = json!(1);
     entry["seed"] = json!(1);

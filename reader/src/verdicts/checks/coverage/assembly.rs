@@ -36,7 +36,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     upgrades::judge(&mut check, facts, plan, receipts);
     repeats::judge(&mut check, facts.observations);
     classes::count(&mut check, plan);
-    let struck = evidence.further.moments.as_ref().filter(|_| plan.strikes_moments());
+    let struck = if plan.strikes_moments() { evidence.further.moments.as_ref() } else { None };
     check.details.crash_points = struck.map(moments::struck);
     check.details.all_synced = receipts.iter().any(faults::PowerLoss::found_all_synced);
     if !plan.has_only_programs() {
