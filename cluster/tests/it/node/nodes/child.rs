@@ -1,7 +1,4 @@
 //! Runs nodes as child processes, by re-executing the current program.
-//!
-//! `benchmarks/cluster/state.rs` uses this file too. It configures its nodes differently, but starts and stops
-//! them in the same way.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
