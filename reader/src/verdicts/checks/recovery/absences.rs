@@ -82,15 +82,20 @@ impl<'a> Finder<'a> {
         }
         let end = self.first_return(fault, &away).map_or(end, |time| time.min(end));
 
+        // An answer that names no node may come from a leader that is cut off, and that clients still reach.
+        let has_replaced_leader = self.has_replaced_leader(fault, &away, end);
+        let is_led_by_others = self.leader_at(end).is_some_and(|leader| !away.contains(&leader));
+        let counts_unnamed = fault.cut.is_empty() || has_replaced_leader || is_led_by_others;
+
         // An answer just before the recorded end may already have needed the heal.
         let is_by_others = |attempt: &Attempt<'_>| {
             self.is_acknowledged_change(attempt)
-                && attempt.node.is_none_or(|node| !away.contains(&node))
+                && attempt.node.map_or(counts_unnamed, |node| !away.contains(&node))
                 && time_between(attempt.ended, end) >= HEAL_TIME
         };
         let first_change = self.attempts(fault.start, end).find(is_by_others);
         let served_after = first_change.map(|attempt| time_between(fault.start, attempt.ended));
-        let is_failover = served_after.is_some() && self.has_replaced_leader(fault, &away, end);
+        let is_failover = served_after.is_some() && has_replaced_leader;
 
         let alone_until = self.alone_until(fault, end);
         let time_alone = alone_until.map_or(Duration::ZERO, |to| time_between(fault.start, to));

@@ -1,5 +1,6 @@
 //! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
+mod absences;
 mod after_crash;
 mod conflicts;
 mod redirects;
@@ -49,7 +50,7 @@ fn late_timers() -> Observed {
 
 struct Run {
     /// Each operation with its second, as `function key type detail`. The detail is an error, or the answer of an `ok`.
-    /// A fifth word names another node than n1.
+    /// A fifth word names another node than n1, or is `-` if the client has named none.
     operations: Vec<(u64, &'static str)>,
     injections: Vec<Injection>,
     observations: Vec<Observation>,
@@ -101,8 +102,9 @@ impl Run {
                     Some(answer) if kind == "ok" => (json!(answer), None),
                     error => (input.clone(), error),
                 };
+                let node = words.get(4).map_or(Some("n1"), |node| (*node != "-").then_some(*node));
                 let event = json!({"index": 0, "time": at(*second).0 + late, "process": process, "type": kind,
-                    "f": words[0], "key": words[1], "value": value, "node": words.get(4).unwrap_or(&"n1"), "error": error});
+                    "f": words[0], "key": words[1], "value": value, "node": node, "error": error});
                 events.push(serde_json::from_value(event).unwrap());
             }
         }
