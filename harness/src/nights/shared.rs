@@ -29,7 +29,7 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> String {
         shared = intersection(all.iter().map(earlier_classes));
     }
     if shared.is_empty() {
-        return "after different faults; these runs share no class".to_owned();
+        return "after different faults".to_owned();
     }
 
     let mut passes = Vec::new();

@@ -111,7 +111,7 @@ pub struct Request {
     pub keys: usize,
     /// How long a client waits for an answer [default: 500ms; with `--faults all` often less]
     ///
-    /// It limits one attempt of an operation. Its former name, `--attempt`, still works.
+    /// It limits one attempt of an operation. `--attempt` means the same.
     #[arg(long = "timeout", alias = "attempt", value_name = "DURATION", value_parser = duration::parse)]
     pub attempt: Option<Duration>,
     /// Make one node slow for the whole run

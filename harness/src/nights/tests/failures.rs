@@ -217,10 +217,7 @@ fn a_failure_names_what_its_runs_share() {
             vec![after(&["flap"], &all), after(&["pause"], &all[1..])],
             "each time after kill, pause; not in 1 run without kill, or in 1 run without pause",
         ),
-        (
-            vec![after(&["flap"], &["flap"]), after(&["kill"], &["kill"])],
-            "after different faults; these runs share no class",
-        ),
+        (vec![after(&["flap"], &["flap"]), after(&["kill"], &["kill"])], "after different faults"),
         (
             vec![after(&["kill"], &all), after(&[], &[])],
             "in 1 of these runs before any fault had an effect",

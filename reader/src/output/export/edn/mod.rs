@@ -40,14 +40,20 @@ struct Layout<'a> {
 pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Failure> {
     let layout = Layout::new(history, only)?;
     let initial = layout.initial_writes();
-    let marked = initial.iter().map(|event| (event, ", :initial? true"));
-    let mut settings = Some(format!(", :harness {}", layout.settings()));
-    let lines = marked.chain(layout.events.iter().map(|event| (event, ""))).enumerate();
-    let text = lines.map(|(index, (event, mark))| {
-        let fields = layout.fields(event);
-        format!("{{:index {index}, {fields}{mark}{}}}\n", settings.take().unwrap_or_default())
-    });
-    Ok(EdnExport { text: text.collect(), warnings: warnings::warnings(&layout) })
+
+    let mut text = String::new();
+    for (index, event) in initial.iter().chain(&layout.events).enumerate() {
+        let mut fields = layout.fields(event);
+        if index < initial.len() {
+            fields += ", :initial? true";
+        }
+        // The format has no header, so the first event carries the settings.
+        if index == 0 {
+            fields += &format!(", :harness {}", layout.settings());
+        }
+        text += &format!("{{:index {index}, {fields}}}\n");
+    }
+    Ok(EdnExport { text, warnings: warnings::warnings(&layout) })
 }
 
 impl<'a> Layout<'a> {
