@@ -101,6 +101,7 @@ mod tests {
         // A long message is shortened within its quotation, and the facts keep the whole text.
         let long = format!("it wrote `{}`, which is not JSON", "a".repeat(150));
         let cut = check(&[(Some(NodeId(2)), &long), (None, "x")]);
+        // With the ellipsis, these are `QUOTE_LIMIT` characters.
         let a = "a".repeat(19);
         let told = format!("a client of n2: it wrote `{a}…`, which is not JSON (and 1 more)");
         assert_eq!(cut.message, told);

@@ -202,6 +202,7 @@ mod tests {
     #[test]
     fn only_a_fault_that_may_have_damaged_files_excuses_corruption() {
         let restart = [Observation { time: Nanos(30), what: Observed::Ready { node: NodeId(1) } }];
+        // The fault lasts from 10 to 20, and n1 restarts at 30. `time` is when the server reports corruption.
         for (fault, evidence, time, expected, why) in [
             ("bit-flip", json!({}), 99, true, "damage stays after the heal"),
             ("bit-flip", json!({}), 5, false, "the report came first"),
@@ -221,10 +222,12 @@ mod tests {
     #[test]
     fn reports_are_the_same_if_only_their_numbers_differ() {
         let signature = |error| Report::new(Nanos(0), None, "", error).unwrap().signature;
+        // XX001 is PostgreSQL's code for corrupt data. The text before the code is no part of the signature.
         let chunk =
             signature("`inject` for n1 failed: XX001: missing chunk number 0 in pg_toast_16");
         assert_eq!(chunk, signature("server-error: XX001: missing chunk number 7 in pg_toast_9"));
         assert_ne!(chunk, signature("server-error: XX001: invalid page in block 3"));
+        // If the code comes last, the message before it tells the reports apart.
         assert_ne!(signature("bad page (SQLSTATE XX001)"), signature("bad row (SQLSTATE XX001)"));
     }
 }

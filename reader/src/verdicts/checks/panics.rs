@@ -107,6 +107,7 @@ mod tests {
         ];
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
 
+        // Each line of the log comes with its second. `count` is the number of doubts.
         for (log, count, why) in [
             (&[(3, parsed)][..], 0, "it is a finding"),
             (&[(3, parsed), (4, unparsed), (5, unparsed)], 1, "a finding excuses no other panic"),

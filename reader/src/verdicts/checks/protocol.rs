@@ -118,6 +118,7 @@ mod tests {
     use history::{Header, History, Nanos, Order};
     use records::Observation;
 
+    /// Like `judge_all`. The flag says that the output of the node was not read to its end.
     fn judge(nodes: &[(u64, bool, &[&str])]) -> (Verdict, String) {
         let unread = |end| LostOutput { end, ..LostOutput::default() };
         let nodes: Vec<_> =
@@ -166,9 +167,13 @@ mod tests {
         let valid = "every line that was read was a message";
         let right = (0, false, &[][..]);
         assert_eq!(judge(&[right, right]), (Verdict::Valid, valid.to_owned()));
+
+        // Three lines are broken, and two of them were kept as examples. The message quotes one and counts the others.
         let broken = (3, false, &["it is empty: ``", "it is not a JSON object: `x`"][..]);
         let wrong = "n2: it is empty: ``, and 2 more";
         assert_eq!(judge(&[right, broken]), (Verdict::Invalid, wrong.to_owned()));
+
+        // A broken line is a violation even if the rest of the output was not read.
         let once = (1, true, &["it is empty: ``"][..]);
         assert_eq!(judge(&[once, right]), (Verdict::Invalid, "n1: it is empty: ``".to_owned()));
     }
@@ -177,6 +182,7 @@ mod tests {
     fn what_was_not_read_to_its_end_is_not_called_right() {
         let right = (0, false, &[][..]);
         let cut = (0, true, &[][..]);
+        // A node without a report counts as not read, like one whose output was cut.
         for (nodes, who) in
             [(&[][..], "n1 and n2"), (&[right][..], "n2"), (&[cut, right][..], "n1")]
         {
@@ -190,19 +196,28 @@ mod tests {
     #[test]
     fn what_did_not_come_through_is_told() {
         let none = LostOutput::default();
+        // n1 has lost the output `unread`, and has written `broken` bad lines. n2 is faultless.
         let said =
             |unread, lines: &[&str], broken| judge_all(&[(broken, unread, lines), (0, none, &[])]);
         let valid = "every line that was read was a message";
+
+        // The output of a killed process is often cut, so that is only mentioned.
         let killed = LostOutput { killed_lives: 2, ..none };
         let (verdict, message) = said(killed, &[], 0);
         assert_eq!(verdict, Verdict::Valid);
         assert_eq!(message, format!("{valid} (2 killed processes were not read to the end)"));
+
+        // A line that was too long to be read may have broken the protocol.
         let (verdict, message) = said(LostOutput { too_long: 3, ..none }, &[], 0);
         assert_eq!((verdict, message.as_str()), (Verdict::Unknown, "too long to be read: 3 lines"));
+
+        // A network may lose messages too.
         let (verdict, message) = said(LostOutput { dropped: 4, ..none }, &[], 0);
         assert_eq!(verdict, Verdict::Valid);
         let dropped = "messages were dropped because they were not taken in time";
         assert_eq!(message, format!("{valid}; 4 {dropped}"));
+
+        // With unread output, each count is only a lower bound.
         let (verdict, message) = said(LostOutput { dropped: 4, ..killed }, &["it is empty: ``"], 3);
         assert_eq!(verdict, Verdict::Invalid);
         let wrong = "n1: it is empty: ``, and at least 2 more (2 killed processes were not read to the end)";

@@ -180,6 +180,7 @@ mod tests {
     use super::*;
     use history::{Nanos, NodeId};
 
+    /// Returns a read that was sent at `begin`, was answered at `end`, and found `revision`. Times are nanoseconds.
     fn read(begin: u64, end: u64, revision: u64) -> Revision {
         let (begin, end) = (Nanos(begin), Nanos(end));
         let f = "read".to_owned();
@@ -187,6 +188,7 @@ mod tests {
         Revision { begin, end, node: NodeId(1), f, key, revision, wrote: false }
     }
 
+    /// Like `read`, for a write that made `revision`.
     fn write(begin: u64, end: u64, revision: u64) -> Revision {
         let f = "write".to_owned();
         Revision { f, node: NodeId(2), wrote: true, ..read(begin, end, revision) }
@@ -237,16 +239,20 @@ mod tests {
 
     #[test]
     fn the_highest_answer_counts_and_not_the_last() {
+        // The last read finds 7. That is above the 5 of the latest answer before it, but below the 9 of the write.
         let given = [write(0, 10, 9), read(0, 20, 5), read(30, 40, 7)];
         assert_eq!(verdict(&given), Verdict::Invalid);
     }
 
     #[test]
     fn what_makes_a_revision_makes_a_new_one() {
+        // Revision 7 existed before the write began, so the write must make at least 8.
         assert_eq!(verdict(&[read(0, 10, 7), write(20, 30, 7)]), Verdict::Invalid);
         assert_eq!(verdict(&[read(0, 10, 7), write(20, 30, 8)]), Verdict::Valid);
         assert_eq!(verdict(&[write(0, 30, 8), write(10, 40, 8)]), Verdict::Invalid, "two at once");
         assert_eq!(verdict(&[read(0, 30, 8), write(10, 40, 8)]), Verdict::Valid, "read meanwhile");
+
+        // These writes break two rules: the revision does not rise, and it is made twice. The pair is reported once.
         let twice = [write(0, 10, 8), write(20, 30, 8)];
         assert_eq!(
             serde_json::json!(revisions(&twice))["contradictions"].as_array().unwrap().len(),
@@ -256,6 +262,7 @@ mod tests {
     }
 
     /// Returns which of three invalid checks name the known bug as their probable cause.
+    /// The run has one `fault`, which begins at `start`.
     fn explained(given: &[Revision], fault: &str, start: u64) -> [bool; 3] {
         let pause = Injection {
             id: 1,
@@ -294,6 +301,8 @@ mod tests {
     #[test]
     fn nothing_seen_is_unknown_and_much_found_is_told_in_short() {
         assert_eq!(verdict(&[]), Verdict::Unknown);
+
+        // Each of the 39 reads after the first finds a lower revision. The message quotes one and counts the other 38.
         let many: Vec<Revision> = (0..40).map(|n| read(100 * n, 100 * n + 50, 100 - n)).collect();
         let check = revisions(&many);
         assert_eq!(

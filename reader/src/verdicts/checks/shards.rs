@@ -201,11 +201,13 @@ mod tests {
 
     const END: ShardEvent = ShardEvent::End { unfinished: None, is_stuck: false };
 
+    /// Returns the report of `node` that its replica of `group` has this `digest` at the index `applied`.
     fn holding(node: u16, group: u64, applied: u64, digest: u32) -> ShardEvent {
         let replica = ReplicaReport { group, applied, digest: Some(digest), ..Default::default() };
         ShardEvent::Replica { node: NodeId(node), replica }
     }
 
+    /// Judges `events` after those of `split`, which has two groups, one handover and one later election.
     fn judged(events: &[ShardEvent]) -> String {
         let check = shards(&timed([&split(), events].concat()), 3, false);
         format!("{}: {}", check.verdict(), check.message)
@@ -213,13 +215,18 @@ mod tests {
 
     #[test]
     fn digests_count_only_within_one_group_and_index() {
+        // The digests differ, but no two of these reports have both the same group and the same index.
         let apart = [holding(1, 1, 9, 7), holding(2, 2, 9, 8), holding(3, 1, 8, 6)];
         let with = |last| judged(&[&apart[..], &[last, END]].concat());
+
+        // n2 agrees with n1 on group 1 at index 9.
         assert_eq!(
             with(holding(2, 1, 9, 7)),
             "valid: 2 groups · 1 handover · 1 later election · 1 equal digest · 0 faults between prepare and commit"
         );
+        // n1 only agrees with itself.
         assert!(with(holding(1, 1, 9, 7)).starts_with("unknown: no two replicas"));
+        // n2 has the digest 8 where n1 has 7.
         assert!(
             with(holding(2, 1, 9, 8))
                 .starts_with("invalid: n2 has applied the same entries of group 1 as n1")
@@ -228,14 +235,19 @@ mod tests {
 
     #[test]
     fn two_leaders_of_a_term_and_two_maps_of_a_version_are_invalid() {
+        // n3 claims term 2 of group 1, which n2 has led in `split`.
         assert!(
             judged(&[leading(3, 1, 2)])
                 .starts_with("invalid: n2 and n3 both led term 2 of group 1")
         );
+
+        // A follower's word counts too. In `split`, n3 has led term 1 of group 2.
         let replica =
             ReplicaReport { group: 2, term: 1, leader: Some(NodeId(1)), ..Default::default() };
         let follower = ShardEvent::Replica { node: NodeId(2), replica };
         assert!(judged(&[follower]).starts_with("invalid: n3 and n1 both led term 1 of group 2"));
+
+        // In `split`, n1 has reported a version 4 with two shards.
         let other = ShardEvent::Map { node: NodeId(2), map: ShardMap::new(4, Vec::new(), None) };
         assert!(judged(&[other]).starts_with("invalid: n1 and n2 reported different maps"));
     }
@@ -255,6 +267,7 @@ mod tests {
 
     #[test]
     fn a_missing_file_or_end_is_unknown() {
+        // The replicas agree, so only the end is in doubt: first it is missing, and then it is unfinished.
         let equal = [holding(1, 1, 9, 7), holding(2, 1, 9, 7)];
         assert!(judged(&equal).starts_with("unknown: the run ended"));
         let stuck = ShardEvent::End {
@@ -262,6 +275,7 @@ mod tests {
             is_stuck: false,
         };
         assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
+
         assert_eq!(shards(&[], 3, false).verdict(), Verdict::Unknown);
     }
 }

@@ -152,10 +152,12 @@ mod tests {
         }
         let history = history::read_jsonl((text + "\n").as_bytes()).unwrap();
 
+        // The result is the sorted latencies, and the number of unstable elements. Event `n` has the time `10 * n`.
         // 2 is acknowledged at 30, and the read that is invoked at 80 lacks it.
         // No read lacks 1, and the last read lacks 3, which is therefore unstable.
         assert_eq!(stable_latencies(&history.operations), (vec![0, 50], 1));
         assert_eq!(stable_latencies(&history.operations[..3]), (vec![], 3), "nothing was read");
+
         let mut operations = history.operations;
         operations[0].node = Some(NodeId(2));
         assert_eq!(stable_latencies(&operations), (vec![], 3), "n2 has answered no read");

@@ -132,6 +132,7 @@ mod tests {
         PlanRecord { pacing, faults, ..serde_json::from_str(text).unwrap() }
     }
 
+    /// Returns a fault that lasts from 0 to `seconds`. `failover_ms` is how long a failover during it took.
     fn receipt(id: u64, class: &str, seconds: u64, failover_ms: Option<u64>) -> Receipt {
         let receipt = json!({
             "id": id, "fault": class, "target": "one", "nodes": ["n2"], "injected": 0, "in_effect": 0,
@@ -141,6 +142,7 @@ mod tests {
         serde_json::from_value(receipt).unwrap()
     }
 
+    /// `stated` is the failover time that the system states, in seconds.
     fn judged(stated: Option<u64>, receipts: &[Receipt]) -> Check {
         let failover = stated.map(Duration::from_secs);
         judged_with(Pacing { failover, scales_rounds: true, ..Pacing::default() }, &[], receipts)
@@ -202,8 +204,10 @@ mod tests {
                 "role": "leader", "term": seconds, "commit": 0, "last": 0});
             serde_json::from_value::<Observation>(status).unwrap()
         };
+        // n2 takes over at 5 s, after the partition has ended at 2 s.
         let leaders = [leads("n1", 1), leads("n2", 5)];
         let receipts = [receipt(1, "partition", 2, None)];
+        // Returns the verdict and the number of warnings. `is_leaderless` states that the system has no failover.
         let judged = |is_leaderless, leaders: &[Observation]| {
             let pacing = Pacing { is_leaderless, scales_rounds: true, ..Pacing::default() };
             let check = judged_with(pacing, leaders, &receipts);

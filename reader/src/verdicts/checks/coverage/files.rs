@@ -135,6 +135,7 @@ mod tests {
     fn a_history_with_its_nemesis_needs_answers_from_the_time_of_its_faults() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("history.edn");
+        // 20 failures at the end (`LEAST_FAILURES`), and 5 operations in a period (`LEAST_OF_PERIOD`), just count.
         let dead_end = format!("|+|{}|", "-".repeat(20));
         for (script, verdict, warning, why) in [
             (
@@ -151,6 +152,7 @@ mod tests {
             ("||", Verdict::Valid, Some("no fault was tested"), "the faults follow the work"),
             (&dead_end, Verdict::Valid, Some("after event 2 of the 3"), "the answers end early"),
         ] {
+            // `beginning` is the number of successes before the script.
             // A file of more than a megabyte is streamed.
             for beginning in [10, 8000] {
                 std::fs::write(&path, history(&("+".repeat(beginning) + script))).unwrap();

@@ -148,6 +148,7 @@ mod tests {
     use faults::disk::DiskReply;
     use serde_json::{Value, json};
 
+    /// Returns a power loss of n1 to n4, which restarts them all. `disks` holds the reports of their disks.
     fn loss(disks: Value) -> Receipt {
         let receipt = json!({ "id": 1, "fault": "power-loss", "target": "all", "nodes": ["n1", "n2", "n3", "n4"], "injected": 0,
             "in_effect": 9, "healed": 99, "evidence": { "lost": disks }, "effective": true, "reason": "" });
@@ -156,6 +157,7 @@ mod tests {
 
     #[test]
     fn writes_without_any_sync_are_a_warning() {
+        // `bytes` is how much written data the disk has lost.
         let disk = |node: &str, bytes: u64, syncs: u64| {
             let mut answer = DiskReply { lost: Some(Default::default()), ..DiskReply::default() };
             answer.figures.syncs = syncs;
@@ -163,6 +165,7 @@ mod tests {
             json!({ "node": node, "answer": answer })
         };
 
+        // One restart explains up to 10 syncs (`SYNCS_PER_RESTART`), so 11 need two restarts.
         let first =
             loss(json!([disk("n1", 9, 0), disk("n2", 9, 1), disk("n3", 0, 0), disk("n4", 9, 0)]));
         let second = loss(json!([disk("n1", 9, 2), disk("n4", 9, 11)]));

@@ -13,7 +13,7 @@ use records::plan::PlanRecord;
 use records::{Observation, Observed};
 use serde_json::{Value, json};
 
-/// Returns an effective fault on so many nodes, which lasts for 10 ns.
+/// Returns an effective fault on so many nodes, which begins at `start` and lasts for 10 ns.
 fn fault(class: &str, nodes: usize, start: u64) -> Receipt {
     let nodes = &["n1", "n2", "n3"][..nodes];
     let receipt = json!({ "id": start, "fault": class, "target": "one", "nodes": nodes, "injected": start,
@@ -64,6 +64,7 @@ fn judge_plan(plan: &PlanRecord, history: &History, receipts: &[Receipt]) -> Che
     check
 }
 
+/// Like `judge_plan`, with a written schedule that asks for exactly the classes of the `receipts`.
 fn judge(workload: &str, operations: &str, receipts: &[Receipt]) -> Check {
     judge_plan(&plan(receipts), &history(workload, operations), receipts)
 }
@@ -93,6 +94,7 @@ fn every_class_has_the_condition_that_the_manual_gives_it() {
             "5 write 2; 25 read 2; 35 write 1",
         ]
         .map(|first| {
+            // The read at 55 succeeds during the `compact`, so no run lacks a success during some fault.
             let receipts = [fault(class, 1, 20), fault("compact", 1, 50)];
             judge("kv", &format!("{first}; 55 read 1; 90 read 1"), &receipts).verdict()
                 == Verdict::Valid
@@ -177,7 +179,9 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
         let check = judge("kv", "15 write 1; 25 read 1; 90 read 1", &receipts);
         assert_eq!((&json!(check)["durability"], check.verdict()), (&json!(tested), verdict));
     }
+
     // Clients need not be served while a majority is dead.
+    // A rolling crash leaves a majority up, so that run lacks a success during its fault.
     for (receipt, verdict) in [(rolling, Verdict::Unknown), (fault("kill", 2, 20), Verdict::Valid)]
     {
         assert_eq!(judge("kv", "15 write 1; 90 read 1", &[receipt]).verdict(), verdict);
@@ -193,6 +197,7 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
 
 #[test]
 fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
+    // The numbers are the syncs of n1, n2 and n3. Without any, the data lies elsewhere or has survived by chance.
     for (syncs, tested, verdict) in
         [([0, 0, 0], "untested", Verdict::Unknown), ([0, 1, 0], "power-loss", Verdict::Valid)]
     {
@@ -229,6 +234,7 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
     let history = history("kv", "15 write 1; 25 read 1; 90 read 1");
     plan.pacing.may_omit = true;
 
+    // Without the last receipt, the only `compact` has failed.
     let check = judge_plan(&plan, &history, &receipts[..2]);
     assert!(check.verdict() == Verdict::Unknown && check.message.contains(failure), "{check:?}");
     assert!(!check.remedies().concat().contains("--time"), "{check:?}");
@@ -247,6 +253,8 @@ fn a_run_that_left_out_every_class_is_not_valid() {
     let omitted = serde_json::from_value(json!([{ "fault": "kill", "reason": "" }])).unwrap();
     let none = plan(&[]);
     let history = history("kv", "15 write 1; 90 read 1");
+
+    // Neither run has a fault. The first asked for none, but the second asked for `kill` and had to leave it out.
     assert_eq!(judge_plan(&none, &history, &[]).verdict(), Verdict::Valid);
     assert_eq!(
         judge_plan(&PlanRecord { omitted, ..none }, &history, &[]).verdict(),
@@ -265,9 +273,12 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
         ..Injection::default()
     };
     let all = [span(30, None), span(5, Some(9)), span(1, Some(6)), span(10, Some(12))];
+    // 1 to 6 and 5 to 9 share some time. 10 to 12 shares none with them, so it stays apart.
     let spans = merged_spans(all.iter());
     let ends = [(1, 9), (10, 12), (30, u64::MAX)].map(|(a, b)| (Nanos(a), Nanos(b)));
     assert_eq!(spans, ends);
+
+    // Both ends of a span belong to it. The search in the merged spans must agree with asking each fault.
     for (from, to, met) in
         [(0, 0, false), (0, 1, true), (9, 9, true), (13, 29, false), (12, 20, true), (99, 99, true)]
     {
@@ -279,6 +290,7 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
 
 #[test]
 fn a_small_form_counts_in_its_class_as_in_the_report() {
+    // An orderly stop is a small form of a kill. Of the three operations, only the read at 25 meets a fault.
     let orderly = Receipt { how: json!({ "orderly": true }), ..fault("kill", 1, 40) };
     let vain = Receipt { effective: false, ..fault("kill", 1, 60) };
     let check =
@@ -292,6 +304,7 @@ fn a_pass_says_how_close_it_came_to_its_seeded_bug() {
     let plan = PlanRecord { bug: Some("fig8".to_owned()), ..plan(&[]) };
     let history = history("kv", "15 write 1");
     let evidence = Evidence { plan: Some(&plan), ..Evidence::of(Facts::of(&history)) };
+    // `reached` counts how often the code of the bug ran, and `triggered` how often it changed what a node did.
     for (reached, triggered, why) in [(0, 0, "not seen"), (5, 0, "never changed"), (5, 1, "harm")] {
         let mut pass = VerdictDocument::of("run", vec![Check::passed(CheckName::Coverage, "")]);
         pass.coverage.marks.insert("fig8".to_owned(), super::Mark { reached, triggered });
@@ -325,12 +338,14 @@ fn assemble(plan: &PlanRecord, operations: &str, receipts: &[Receipt], search: &
 fn a_class_that_was_named_or_chosen_and_not_tested_is_a_doubt_even_beside_a_finding() {
     let vain = |start| Receipt { effective: false, ..fault("flap", 1, start) };
     let flap = Subject::Fault("flap".to_owned());
+    // Each run has a pause, which is tested. `flaps` are its further faults, and a vain one had no effect.
     for (flaps, text, needs_more_time) in [
         (vec![], "no flap was injected", true),
         (vec![vain(40)], "no flap had an effect", true),
         (vec![vain(40), vain(60)], "no flap had an effect", true),
         // Further attempts are unlikely to differ.
         ([40, 50, 60, 70].map(vain).to_vec(), "no flap had an effect", false),
+        // This flap had an effect, but no operation lies between 40 and 50.
         (vec![fault("flap", 1, 40)], "no operation was tried during the last flap", false),
     ] {
         let receipts = [vec![fault("pause", 1, 20)], flaps].concat();
@@ -364,6 +379,7 @@ fn a_class_that_was_named_or_chosen_and_not_tested_is_a_doubt_even_beside_a_find
 fn a_run_without_an_answered_final_read_is_suspicious() {
     let receipts = [fault("pause", 1, 20)];
     let search = Check::passed(CheckName::Linearizable, "");
+    // The final reads begin at 90, so a last read at 70 is not one of them.
     for (time, verdict) in [(90, Verdict::Valid), (70, Verdict::Unknown)] {
         let operations = format!("15 write 1; 25 read 1; {time} read 1");
         let check = assemble(&plan(&receipts), &operations, &receipts, &search);

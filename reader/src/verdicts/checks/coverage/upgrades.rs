@@ -161,6 +161,7 @@ mod tests {
     use serde_json::json;
 
     /// Judges a run of three nodes in which these nodes were upgraded at second 1, 2 and so on.
+    /// The flag of a step says whether it had an effect. `is_drawn` says that the harness chose the steps.
     fn judged(is_drawn: bool, steps: &[(&str, bool)]) -> Check {
         let stored = include_str!("../../../../testdata/report/valid/plan.json");
         let upgrade =
@@ -187,11 +188,14 @@ mod tests {
 
     #[test]
     fn a_node_that_was_not_upgraded_is_named() {
+        // The versions are mixed from the first step, at 1 s, to the last, at 3 s.
         let all = judged(true, &[("n2", true), ("n1", true), ("n3", true)]);
         assert_eq!(
             (all.verdict(), &*all.message),
             (Verdict::Valid, "faults · 2.0 s of mixed versions")
         );
+
+        // The step of n1 had no effect, and n3 had no step. That is only a warning if the user wrote the schedule.
         let some = [("n2", true), ("n1", false)];
         let text = "not every node was upgraded; missing: n1 n3";
         let drawn = judged(true, &some);

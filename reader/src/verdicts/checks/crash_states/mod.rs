@@ -219,6 +219,7 @@ mod tests {
     use crate::verdicts::explanation::Origin;
     use history::{Nanos, NodeId};
 
+    /// `form` says which unsynced data survives: none in form 0 (`SYNCED`), and all in form 1 (`WHOLE`).
     fn crash_state(moment: Moment, form: usize) -> CrashState {
         let node = NodeId(1);
         let survived = String::new();
@@ -234,6 +235,7 @@ mod tests {
         })
     }
 
+    /// Returns the check `states`. If no state was judged, returns a check `coverage` with the reasons as warnings.
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
         let moment = Moment::DuringWrite("a".to_owned());
         let state = crash_state(moment, 0);
@@ -248,6 +250,7 @@ mod tests {
     fn states_that_prove_nothing_neither_pass_nor_accuse() {
         let unknown = || TrialResult::Unknown("no peers".to_owned());
         let check = last_check(vec![unknown()], true);
+        // The first warning says that no state was judged, and the second says why.
         assert!(
             check.is(CheckName::Coverage) && check.warnings[1].ends_with("no peers"),
             "{check:?}"
@@ -301,6 +304,7 @@ mod tests {
         let verdict = |kind, has_own_model| last_check(vec![failed(kind)], has_own_model).verdict();
         assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
         assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
+        // An exit is wrong under every consistency model.
         assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
     }
 
@@ -345,6 +349,7 @@ mod tests {
             Vec::from_iter(text.split_whitespace()).join(" ")
         };
 
+        // The kill lasts from 12 to 17 ms, and the power fails at 27 ms.
         let text = told(CrashState::SYNCED);
         for expected in [
             "n1 served data that it had not synced: read → 2 for k7 before a simulated power loss, and read → 1 after it",
@@ -353,6 +358,7 @@ mod tests {
         ] {
             assert!(text.contains(expected), "{expected}: {text}");
         }
+
         let text = told(CrashState::WHOLE + 1);
         let headline = "After a simulated power loss, two answers for k7 cannot both be right";
         assert!(text.contains(headline), "a torn write may have destroyed synced data: {text}");

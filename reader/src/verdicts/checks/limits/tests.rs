@@ -15,11 +15,13 @@ fn history() -> History {
     History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap()
 }
 
+/// Returns a note that `node` touched the limit at this second.
 fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
     LimitNote { time: at(seconds), node: Some(NodeId(node)), limit, detail: String::new() }
 }
 
 /// Returns an exit of n1 at 5 s.
+/// `text` is the only line of its log. If `text` names a signal, that signal has also ended the node.
 fn exit(cause: ExitCause, text: &str) -> Observation {
     let log = vec![text.to_owned()];
     let signal = text.parse::<nix::sys::signal::Signal>();
@@ -140,6 +142,9 @@ fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
 fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
     let history = history();
     let injections = &[fault("upgrade")];
+
+    // `expected` says whether n1's exit excuses later failures. SIGTERM is an orderly stop, which needs no excuse.
+    // A budget of 3 lets all three nodes crash, so that system must survive the kill anyway.
     for (status, budget, expected) in
         [("SIGKILL", 1, true), ("SIGTERM", 1, false), ("SIGKILL", 3, false)]
     {
@@ -191,6 +196,7 @@ fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
     let history = history();
     let line = "==7==LeakSanitizer has encountered a fatal error.";
     let observations = &[exit(ExitCause::Unexplained, line)];
+    // Only a clock fault keeps LeakSanitizer from working.
     for (class, is_excused) in [("clock", true), ("pause", false)] {
         let facts = Facts { observations, injections: &[fault(class)], ..Facts::of(&history) };
         assert_eq!(
@@ -203,12 +209,15 @@ fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
 
 #[test]
 fn the_doubt_that_replaces_findings_tells_them_apart() {
+    // Returns the id of the doubt that replaces one finding for each line.
     let id = |lines: &[&str]| {
         let mut check = Check::passed(CheckName::Crashes, "");
         check.set_findings(lines.iter().map(|line| Finding::of_output(&[(*line).to_owned()])));
         check.withdraw(Doubt::suspicious("the disk was full", ""));
         check.doubts.remove(0).id
     };
+
+    // The id depends on which findings there were, and not on how often each occurred.
     assert_eq!(id(&["no space"]), id(&["no space", "no space"]));
     assert_ne!(id(&["no space"]), id(&["no space", "bad index"]));
 }
@@ -216,6 +225,7 @@ fn the_doubt_that_replaces_findings_tells_them_apart() {
 #[test]
 fn a_kill_for_lack_of_memory_is_no_crash_even_after_one() {
     let history = history();
+    // n1 crashes at 5 s. At 9 s, it is killed for lack of memory.
     let killed = Observation { time: at(9), ..exit(ExitCause::Unexplained, "SIGKILL") };
     let observations = &[exit(ExitCause::Unexplained, "bad index"), killed];
     let facts = Facts { observations, ..Facts::of(&history) };

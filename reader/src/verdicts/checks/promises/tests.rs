@@ -11,11 +11,13 @@ use serde_json::{Value, json};
 
 const SECOND: u64 = 1_000_000_000;
 
+/// Returns a statement that n2 makes at `second`. If `holds` is `None`, it only declares the assertion.
 fn assertion(second: u64, kind: &str, id: &str, holds: Option<bool>) -> Value {
     json!({"time": second * SECOND, "source": "n2", "node": "n2", "event": "assertion", "id": id, "message": id,
         "kind": kind, "holds": holds, "details": "{\"x\":1}"})
 }
 
+/// Returns the record of a program that ran for one second, and ended at `second`.
 fn program(second: u64, role: &str, ending: &str) -> Value {
     json!({"time": second * SECOND, "source": "load", "event": "program", "role": role,
         "began": (second - 1) * SECOND, "ending": ending, "why": "failed (exit status: 1): refused"})
@@ -78,13 +80,16 @@ fn each_kind_of_assertion_has_its_verdict() {
 
 #[test]
 fn the_earliest_violation_is_explained_with_its_moment_and_details() {
+    // `z` is the earlier one, although `a` sorts first.
     let lines =
         [assertion(8, "always", "z", Some(false)), assertion(9, "always", "a", Some(false))];
     let check = &judged(&lines)[0];
     assert_eq!(check.message, "always “z” was false, and 1 more");
     assert_eq!(check.moment(0), Some(Nanos(8 * SECOND)));
+
     let explanation = check.violations[0].explanation.as_ref().unwrap();
     assert_eq!(explanation.reasons, ["n2 reported this at 8.00 s.", "Details: {\"x\":1}"]);
+    // The kill lasted from 5 s to 7 s, and the second violation is at 9 s.
     let second = check.violations[1].explanation.as_ref().unwrap().circumstances.concat();
     assert!(second.contains("n2 killed, from 4.000 s to 2.000 s before"), "{second}");
     assert_eq!(explanation.circumstances, [""; 0]);
@@ -131,12 +136,16 @@ fn only_a_check_that_fails_accuses_the_system() {
 #[test]
 fn programs_must_meet_a_fault_and_be_able_to_fail() {
     let covered = |lines: &[Value]| judged(lines).pop().unwrap();
+
+    // The kill lasts from 5 s to 7 s. A program that ends at 6 s meets it, and one that ends at 2 s does not.
     let unjudged = covered(&[program(6, "serial_driver", "passed")]);
     assert_eq!(unjudged.doubts[0].id, "untested-work", "a driver alone judges no answer");
     assert_eq!(
         covered(&[program(2, "serial_driver", "passed")]).message,
         "no program ran during a fault"
     );
+
+    // A false `sometimes` is no violation, so only the `always` could have made the run fail.
     let endless = program(6, "serial_driver", "stopped");
     let idle = covered(&[endless.clone(), assertion(1, "sometimes", "a", Some(true))]);
     assert!(idle.message.ends_with("no answer was judged"), "{idle:?}");

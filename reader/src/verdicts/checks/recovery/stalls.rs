@@ -180,6 +180,7 @@ mod tests {
         });
         let history = History::from_events(Header::new("append"), events.collect(), Order::Time);
 
+        // Each event has its index as its time, so the joint read begins at 6.
         let keys = ["1", "2"].map(str::to_owned);
         let window = stuck_since(&history.unwrap().operations, &keys, Nanos(6));
         assert_eq!(

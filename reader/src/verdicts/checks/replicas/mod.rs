@@ -186,6 +186,7 @@ mod tests {
     use records::Observation;
 
     /// A node that holds only the key `k`.
+    /// The node has applied the entries up to `index`, and `k` has `value`.
     fn replica(node: u16, index: u64, value: &str) -> Observed {
         Observed::Replica {
             node: NodeId(node),
@@ -236,6 +237,8 @@ mod tests {
             "n1 has applied the same entries as n2 and n3 (up to index 9), but holds other data: \
              key k has the value 7 on n1, and has the value 8 on n2"
         );
+
+        // Two nodes have no majority, so the first one serves as the reference.
         let two = judged(vec![replica(1, 9, "7"), replica(2, 9, "8")]).unwrap();
         assert!(two.message.starts_with("n2 has applied the same entries as n1 "), "{two:?}");
     }
@@ -259,6 +262,8 @@ mod tests {
         let check = judged(nodes).unwrap();
         assert_eq!(check.verdict(), Verdict::Unknown);
         assert!(check.doubts[0].text.ends_with("n3: no answer in 3 s"), "{check:?}");
+
+        // Here n1 has no other node to be compared with.
         assert_eq!(
             judged(vec![replica(1, 9, "7"), silent(2)]).unwrap().verdict(),
             Verdict::Unknown

@@ -138,6 +138,7 @@ fn judge(history: &History, backups: &[Value]) -> Check {
 fn a_true_state_is_never_accused() {
     for (workload, seed) in WORKLOADS.into_iter().cycle().zip(0..400) {
         let Execution { history, states } = execution(workload, true, &mut Random::new(seed, 0));
+        // One backup after each number of operations, with the true state of that moment.
         let backups: Vec<Value> =
             (0..).zip(&states).map(|(n, keys)| restored(n + 1, keys, n, n)).collect();
         let check = judge(&history, &backups);
@@ -161,13 +162,18 @@ fn without_overlap_exactly_the_states_of_the_interval_pass() {
             Some((key.to_string(), state(moment).get(&key.to_string())?.clone()))
         };
         let keys: Keys = (0..KEYS).filter_map(copy).collect();
+
+        // The copy is right only if the store had all these values at once within the interval.
         let is_true = (first..=last).any(|number| *state(number) == keys);
+        // The first backup is a true state, so only the second can be wrong.
         let backups = [restored(1, state(first), first, first), restored(2, &keys, first, last)];
         let check = judge(&history, &backups);
         let expected = if is_true { Verdict::Valid } else { Verdict::Invalid };
         assert_eq!(check.verdict(), expected, "{workload} {seed}: {keys:?}: {}", check.message);
         passed += u32::from(is_true);
     }
+
+    // Both verdicts must be common among the 1200 cases, or the loop would prove little.
     assert!((150..1050).contains(&passed), "{passed}");
 }
 
@@ -189,6 +195,7 @@ fn sequential(workload: &str, operations: &[(&str, Option<&str>, Value)]) -> His
     History::from_events(Header::new(workload), events.collect(), Order::Time).unwrap()
 }
 
+/// Returns the objection to a backup with these `keys`, which began after `first` operations and ended after `last`.
 fn claim(history: &History, keys: Value, first: u64, last: u64) -> String {
     let check = judge(history, &[restored(1, &serde_json::from_value(keys).unwrap(), first, last)]);
     assert_eq!((check.verdict(), check.violations.len()), (Verdict::Invalid, 1));
@@ -199,14 +206,18 @@ fn claim(history: &History, keys: Value, first: u64, last: u64) -> String {
 fn a_wrong_register_is_explained() {
     let write = |key, value: u64| ("write", Some(key), json!(value));
     let history = sequential("kv", &[write("0", 1), write("0", 2), write("1", 3)]);
+
+    // The backup began after the second write, which had replaced the 1.
     assert_eq!(
         claim(&history, json!({"0": 1}), 2, 3),
         "1 for key 0, although the write of 2 by c1 had been acknowledged"
     );
+    // Each value existed during the backup, but the 1 was gone before the 3 was written.
     assert_eq!(
         claim(&history, json!({"0": 1, "1": 3}), 0, 3),
         "1 for key 0 and 3 for key 1, which did not stand together"
     );
+    // The backup ended before the second write.
     assert_eq!(claim(&history, json!({"0": 2}), 0, 1), "2 for key 0, which came only later");
     assert_eq!(
         claim(&history, json!({"0": 9}), 0, 3),

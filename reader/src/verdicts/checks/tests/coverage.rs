@@ -9,16 +9,22 @@ fn coverage_counts_only_what_bit() {
     let judge =
         |history: &History, faults: &[Injection]| coverage(&facts(history, faults, &[], &wanted)).0;
     assert_eq!(judge(&served, &[kill(5, Some(10), None)]).verdict(), Verdict::Valid);
+
     let never = judge(&served, &[]);
     assert_eq!(
         (never.verdict(), never.message.as_str()),
         (Verdict::Unknown, "no kill was injected")
     );
+
     let blunt = judge(&served, &[kill(5, Some(10), Some("pid was gone already"))]);
     assert_eq!(blunt.verdict(), Verdict::Unknown);
     assert_eq!(blunt.message, "no kill had an effect (pid was gone already)");
+
+    // These operations all follow the kill. The first doubt is that no write preceded its end.
     let quiet = judge(&history(&SERVED[2..]), &[kill(5, Some(9), None)]);
     assert_eq!(quiet.doubts[1].text, "no operation succeeded during a fault");
+
+    // These operations all precede the heal.
     let dead = judge(&history(&SERVED[..2]), &[kill(5, Some(10), None)]);
     assert_eq!(dead.message, "no operation succeeded after the last heal");
 }
@@ -53,11 +59,13 @@ fn a_run_that_was_cut_short_is_not_covered() {
         (&[work][..], "the run ended before its final reads"),
         (&[work, stop], "the run ended before its final reads"),
         (&[work, reads], "the run ended in its final reads"),
+        // The last operation is invoked at 11 s.
         (&[work, (14, Phase::FinalReads), stop], "no final read was answered"),
     ] {
         assert_eq!(judge(phases), (Verdict::Unknown, said.to_owned()));
     }
 
+    // One more final read gets no answer.
     let mut unread = history(&[&SERVED[..], &[("read", 1, 15, 16, Kind::Info)]].concat());
     let phases = [work, reads, stop].map(|(at, phase)| seen(at, Observed::Phase { phase }));
     assert_eq!(
@@ -109,6 +117,7 @@ fn rounds_that_stop_early_are_no_pass() {
     let phases = [(0, Phase::Work), (30, Phase::Heal), (31, Phase::Settle)]
         .map(|(at, phase)| seen(at, Observed::Phase { phase }));
     let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
+    // In seconds: the last heal, the planned length of the work, and the recovery limit.
     for (healed, planned, recovery_limit, expected) in [
         // The work ends at 30 s. A last heal just before that is normal, and one at 3 s is not.
         (28, 30, 10, Verdict::Valid),
@@ -141,6 +150,9 @@ fn writes_show_the_leader_changes_if_every_node_claims_to_lead() {
     let mut observations = claims.to_vec();
     observations.push(Observation { time: Nanos(1), what: Observed::Phase { phase: Phase::Work } });
     let faults = [Injection { began: Nanos(10 * SECOND), ..kill(10, Some(12), None) }];
+
+    // Five writes through n1 and then five through n2 show one change, but only if some node behaved as a follower.
+    // A refusal by n2 shows that before the fault at 10 s. During the fault, only a redirect does.
     for (refusal, time, expected) in
         [("rejected", 3, Some(1)), ("rejected", 11, None), ("not-leader", 11, Some(1))]
     {
@@ -148,6 +160,7 @@ fn writes_show_the_leader_changes_if_every_node_claims_to_lead() {
         operations.extend([("write", 1, 1, 2, Kind::Ok); 5]);
         operations.extend([("write", 2, 20, 21, Kind::Ok); 5]);
         let mut history = history(&operations);
+        // The history is sorted by time, so the refused write follows the five through n1.
         if let Outcome::Fail { error, .. } = &mut history.operations[5].outcome {
             *error = Some(refusal.into());
         }

@@ -66,6 +66,7 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
 #[test]
 fn restart_on_is_suggested_only_after_a_plain_exit() {
     let empty = history(&[]);
+    // Returns the number of hints after n2 has exited with code 1 and this log.
     let hints = |before: Observed, log: &str| {
         let node = NodeId(2);
         let log = log.lines().map(str::to_owned).collect();
@@ -92,6 +93,7 @@ fn restart_on_is_suggested_only_after_a_plain_exit() {
 #[test]
 fn a_run_that_stops_while_a_node_keeps_exiting_is_unknown() {
     let empty = history(&[]);
+    // n2 exits at each of the seconds in `exits`, and is back at once. The run stops at the second `stop`.
     let judge = |exits: &[u64], stop| {
         let ready = |at| seen(at, Observed::Ready { node: NodeId(2) });
         let mut observations = vec![ready(0), seen(0, Observed::Phase { phase: Phase::Work })];
@@ -104,6 +106,9 @@ fn a_run_that_stops_while_a_node_keeps_exiting_is_unknown() {
         observations.push(seen(stop, Observed::Phase { phase: Phase::Stop }));
         crashes(&facts(&empty, &[], &observations, &[])).verdict()
     };
+
+    // A node counts as steady after 5 s. Here n2 has exited twice in a row, and has been up for only 2 s since.
     assert_eq!(judge(&[2, 4], 6), Verdict::Unknown);
+    // In the first two runs, n2 stays up from 4 s to 9 s, which ends the row. A single exit is no row.
     assert_eq!([judge(&[2, 4], 9), judge(&[2, 4, 9], 10), judge(&[4], 5)], [Verdict::Valid; 3]);
 }

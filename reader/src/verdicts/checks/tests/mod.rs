@@ -46,6 +46,7 @@ fn history(operations: &[(&str, u16, u64, u64, Kind)]) -> History {
     History::from_events(Header::new("kv"), events, Order::Time).unwrap()
 }
 
+/// Returns the facts of a run with two nodes and a recovery limit of 30 s. `requested` names its classes of faults.
 fn facts<'a>(
     history: &'a History,
     injections: &'a [Injection],
@@ -64,6 +65,8 @@ fn facts<'a>(
     }
 }
 
+/// Returns a kill of n2 from `start` to `end`, in seconds. Without an `end`, it was never healed.
+/// `ineffective` says why it had no effect.
 fn kill(start: u64, end: Option<u64>, ineffective: Option<&str>) -> Injection {
     Injection {
         id: start,
@@ -78,10 +81,12 @@ fn kill(start: u64, end: Option<u64>, ineffective: Option<&str>) -> Injection {
     }
 }
 
+/// Returns an observation at the second `at`.
 fn seen(at: u64, what: Observed) -> Observation {
     Observation { time: Nanos(at * SECOND), what }
 }
 
+/// Returns an exit of n2 after a panic.
 fn exit(cause: ExitCause) -> Observed {
     let log = vec!["panicked at raft.rs".to_owned()];
     exit_with(101, cause, log)
@@ -92,6 +97,7 @@ fn exit_with(code: i32, cause: ExitCause, log: Vec<String>) -> Observed {
     Observed::Exit { node: NodeId(2), status, cause, asks_restart: false, log }
 }
 
+/// Returns an observation that the machine was overloaded at the second `at`.
 fn starved(at: u64) -> Observation {
     let stall_p99_ms = 900.0;
     let stall_max_ms = 2000.0;

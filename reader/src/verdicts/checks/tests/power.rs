@@ -8,6 +8,7 @@ fn faults_before_the_first_success_test_nothing() {
     let judge = |start| {
         power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0, false).verdict()
     };
+    // Each kill lasts for 5 s. The first success is at 12 s, after the kill at 5 s and before that at 15 s.
     assert_eq!([judge(5), judge(15)], [Verdict::Unknown, Verdict::Valid]);
 }
 
@@ -24,6 +25,7 @@ fn power_wants_every_function_to_succeed_once() {
 
 #[test]
 fn a_system_without_compare_and_set_is_not_weak() {
+    // The only compare-and-set fails with this error.
     let judge = |error: Option<&str>| {
         let mut operations = SERVED.to_vec();
         operations.push(("cas", 1, 14, 15, Kind::Fail));
@@ -34,10 +36,13 @@ fn a_system_without_compare_and_set_is_not_weak() {
         refused.outcome = Outcome::Fail { index, time, error: error.map(Into::into) };
         power(&facts(&history, &[], &[], &[]), 0, false)
     };
+
     let check = judge(Some("unsupported"));
     assert_eq!(check.verdict(), Verdict::Valid);
     assert!(check.message.ends_with("no cas here"), "{check:?}");
     assert_eq!(json!(check)["unsupported"], json!(["cas"]));
+
+    // After any other error, the system may have the function, and the run has not tested it.
     assert_eq!(judge(Some("overloaded")).verdict(), Verdict::Unknown);
     assert_eq!(judge(None).message, "no cas ever succeeded");
 }
@@ -48,6 +53,7 @@ fn an_answer_without_a_meaning_never_passes() {
         ("timeout", true, Verdict::Valid),
         // `protocol` means that the answer did not match its request.
         ("protocol", true, Verdict::Unknown),
+        // With a client that is not built in, the mistake may be the client's.
         ("protocol: a text", false, Verdict::Unknown),
     ] {
         let mut history = history(&SERVED);
@@ -76,6 +82,7 @@ fn a_node_must_answer_but_may_refuse() {
         (check.verdict() != Verdict::Valid).then_some(check.message)
     };
 
+    // The result is the check's complaint, or `None` if it passes. `why` is the error of each failed operation.
     let judge = |kinds, why| judge_with(kinds, why, true);
     let mute = Some("n2 never answered a client".to_owned());
 
@@ -88,14 +95,20 @@ fn a_node_must_answer_but_may_refuse() {
     for refusal in ["rejected", "NotWritablePrimary", "no-quorum"] {
         assert_eq!(judge_with([Kind::Fail; 3], refusal, false), None, "{refusal}");
     }
+
+    // A client reports these errors without having heard from the node.
     assert_eq!(judge([Kind::Info; 3], "timeout"), mute);
     assert_eq!(judge([Kind::Fail; 3], "unreached"), mute);
     assert_eq!(judge([Kind::Fail; 3], "ConnectionRefusedError"), mute);
     assert_eq!(judge([Kind::Fail; 3], "OSError"), mute);
     assert_eq!(judge([Kind::Info; 3], "crash"), mute);
+
+    // These errors come from the node, even if the outcome is unknown.
     assert_eq!(judge([Kind::Fail; 3], "not-leader"), None);
     assert_eq!(judge([Kind::Info; 3], "unknown-error"), None);
     assert_eq!(judge([Kind::Info; 3], "unknown-redirect"), None);
+
+    // A timeout before the last heal is allowed. After it, the node must answer each function.
     assert_eq!(judge([Kind::Info, Kind::Ok, Kind::Ok], "timeout"), None);
     let no_write = Some("n2 answered no write at the end of the run".to_owned());
     assert_eq!(judge([Kind::Ok, Kind::Info, Kind::Ok], "timeout"), no_write);

@@ -139,6 +139,7 @@ mod tests {
     #[test]
     fn a_node_that_lacks_a_commit_in_its_last_final_read_has_lost_it() {
         let strict = "strict-serializable";
+        // The acknowledged write has the value 7.
         for (promise, write, answers, is_lost, why) in [
             (strict, "append", vec![json!([])], true, "the list lacks the append"),
             (strict, "append", vec![json!([]), json!([7])], false, "the node showed it again"),

@@ -214,6 +214,7 @@ mod tests {
 
     #[test]
     fn one_cycle_under_two_names_is_one_failure() {
+        // Each row is compared with a `G-single-item` on the transactions 1 and 2.
         for (name, proof, is_folded, why) in [
             ("G-single-item-realtime", [1, 2], true, "it is the same cycle"),
             ("G-single-item-realtime", [1, 3], false, "it has another transaction"),

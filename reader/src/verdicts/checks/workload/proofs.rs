@@ -163,6 +163,7 @@ mod tests {
 
     #[test]
     fn a_loss_is_proved_by_the_earliest_answer_that_shows_it() {
+        // The operations have the indexes 0, 2, 4, 6 and 8. All three reads miss the write of 2.
         let operations = [("write", 1), ("write", 2), ("read", 1), ("read", 1), ("read", 1)];
         let events = operations.iter().flat_map(|step| [(step, Kind::Invoke), (step, Kind::Ok)]);
         let events = events.zip(0..).map(|(((f, value), kind), index)| Event {
@@ -188,6 +189,7 @@ mod tests {
         let recording = super::super::recording(kv, &facts);
 
         let mut answers = wrong_answers(&violations, Object::Register, &history, &recording);
+        // Pretend that the write is lost, and that the first read does not show that yet.
         for answer in &mut answers {
             answer.kind = AnswerKind::LostWrite;
             answer.shows_loss = answer.operation.index > 4;

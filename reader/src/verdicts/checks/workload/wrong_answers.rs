@@ -66,6 +66,7 @@ mod tests {
     use serde_json::json;
 
     /// Judges a history of writes that ended with these errors.
+    /// `before` is the verdict that the check has had so far, with the message "as before".
     fn judge(errors: &[&str], own_clients: bool, before: Verdict) -> Check {
         let events = errors.iter().zip(0..).flat_map(|(error, process)| {
             [(Kind::Invoke, None), (Kind::Info, Some((*error).to_owned()))].map(|(kind, error)| {
@@ -92,13 +93,17 @@ mod tests {
 
     #[test]
     fn a_wrong_answer_is_a_violation_that_names_operation_answer_and_node() {
+        // An error `protocol: …` quotes a malformed answer. Here it ends the second write, which c1 invokes at 2 s.
         let check = judge(&["timeout", "protocol: a value"], true, Verdict::Valid);
         assert_eq!(check.verdict(), Verdict::Invalid);
         let expected = "n2 gave a wrong answer to write 3 on key k1 (c1, 2.0 s): a value";
         assert_eq!(check.message, expected);
+
         let check = judge(&["protocol: a value"; 30], true, Verdict::Unknown);
         assert!(check.message.ends_with(": a value, and 29 more"), "{}", check.message);
         assert_eq!(json!(check)["wrong_answers"].as_array().unwrap().len(), LISTED);
+
+        // The message of an earlier violation stays first.
         let check = judge(&["protocol: a value"], true, Verdict::Invalid);
         assert!(check.message.starts_with("as before; n2 gave"), "{}", check.message);
     }

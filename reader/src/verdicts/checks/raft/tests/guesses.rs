@@ -42,6 +42,7 @@ fn a_difference_from_the_first_message_is_a_convention() {
 
 #[test]
 fn a_shifted_index_causes_a_warning_unless_the_file_rules_it_out() {
+    // n1 announces the commit index 2, although it has only sent entry 1. So the field may be a length.
     let script = "1>2 vote 1 0@0 yes; 1>2 append 1 0@0 [1a] 0 yes; 2>1 vote 1 0@0 no; 1>2 append 1 1@1 [] 2 yes";
     let warnings = judge(script).warnings;
     assert!(warnings[0].starts_with("`leaderCommit` differs by one"), "{warnings:?}");
@@ -58,6 +59,8 @@ fn a_shifted_index_causes_a_warning_unless_the_file_rules_it_out() {
 #[test]
 fn a_violation_that_rests_on_a_guess_is_unknown_until_the_file_confirms_it() {
     let voters = RaftReading { voters: Some(StatedVoters::All), ..RaftReading::default() };
+    // Each script breaks a rule only if `guess` is right. The advice must contain `key`, and `confirmation` is a system
+    // file that confirms the guess.
     for (guess, script, confirmation, key) in [
         (
             "equal commands have equal bytes",
@@ -153,6 +156,7 @@ fn a_violation_needs_no_key_once_messages_have_shown_what_the_fields_mean() {
 
 #[test]
 fn a_later_message_that_obeys_the_rule_turns_a_suspicion_into_a_proof() {
+    // n3 has acknowledged entry 2, restarts, and stands with an empty log.
     let loss = format!("{START}; exit 3; 3>2 vote 2 0@0 no");
     assert_eq!(judge(&loss).verdict(), Verdict::Unknown, "no candidacy has shown a log yet");
 
@@ -177,12 +181,14 @@ fn a_guessed_name_makes_only_the_rules_that_read_it_unknown() {
         "a suspicion is no pass for `retest`"
     );
 
+    // n1 commits entry 6, which no follower has acknowledged.
     let check = judge_with(reading, &format!("{SEASONED}; 1>2 append 4 5@4 [4f] 6 -"));
     assert_eq!(check.verdict(), Verdict::Invalid, "a commit does not");
 }
 
 #[test]
 fn a_sign_of_other_voters_leaves_out_the_majorities_unless_the_file_names_the_voters() {
+    // After the sign, n1 commits entry 6, which no follower has acknowledged.
     let script = format!("{SEASONED}; reconfiguration; 1>2 append 4 5@4 [4f] 6 -");
     let check = judge(&script);
     assert_eq!(check.verdict(), Verdict::Valid, "{}", check.message);
@@ -204,6 +210,7 @@ fn a_sign_of_other_voters_leaves_out_the_majorities_unless_the_file_names_the_vo
 
 #[test]
 fn a_witness_is_not_held_to_the_entries_that_it_gets() {
+    // n3 gets another command for entry 6 than n2, and then votes for a log that ends at entry 2.
     let script = format!(
         "{SEASONED}; 1>2 append 4 5@4 [4f] 5 yes; 1>3 append 4 5@4 [4x] 5 yes; 2>3 vote 5 6@4 -; 1>3 vote 6 2@1 yes"
     );

@@ -5,6 +5,9 @@
 //!   have an index, as in `3a#6`.
 //! - The answer is `yes`, `no`, `no:TERM`, `withheld`, `upto:INDEX`, or `-` if there is none.
 //! - `as 1` after an append names its leader. The command `_` is absent.
+//! - `exit 1`: n1 restarts. `other 1 2`: n1 calls another method of n2. `unread`: a message could not be read.
+//! - `fault wipe 1`: a fault may make n1 forget its state. Without a node, any node may forget.
+//! - `reconfiguration`: there is a sign that the voters have changed.
 //! - Calls are 10 ms apart, and `wait` lets a second pass.
 
 mod guesses;
@@ -264,6 +267,7 @@ fn safe_variants_are_not_accused() {
         assert_eq!(check.verdict(), Verdict::Valid, "{script}: {}", check.message);
     }
 
+    // A first leader that has asked for no votes has founded the cluster alone, and needs no majority.
     let bootstrap =
         judge("2>3 vote 1 0@0 yes; 1>2 append 1 5@1 [] 5 no; 1>2 append 1 5@1 [1a] 9 yes");
     assert_eq!(bootstrap.verdict(), Verdict::Valid);
@@ -273,15 +277,21 @@ fn safe_variants_are_not_accused() {
 fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
     let unelected = "2>1 append 2 2@1 [] 0 -";
     let double_vote = |voter| format!("2>{voter} vote 7 2@1 yes; 4>{voter} vote 7 2@1 yes");
+
+    // `count` is the number of failures.
     for (script, count) in [
+        // The unread message may have been the missing vote, but it cannot undo two votes that were seen.
         (format!("unread; {unelected}"), 0),
         (format!("unread; {}", double_vote(1)), 1),
+        // A wiped node may vote again, and majorities are no longer judged. n3 must still keep its own vote.
         (format!("fault wipe 1; {unelected}; {}", double_vote(1)), 0),
         (format!("fault wipe 1; {}", double_vote(3)), 1),
+        // This fault names no node, so every node may have forgotten its vote.
         (format!("fault membership; {}", double_vote(3)), 0),
     ] {
         assert_eq!(failures(&script).len(), count, "{script}");
     }
+
     let check = judge(&format!("{START}; unread"));
     assert_eq!(check.verdict(), Verdict::Valid);
     let start = "some rules of Raft were not judged from 0.1 s, when a message could not be read: raft-unelected-leader, ";
@@ -293,6 +303,7 @@ fn a_rule_that_cannot_be_decided_is_left_out_and_named() {
 
 #[test]
 fn a_run_without_readable_messages_is_unknown() {
+    // The last script has a message, but only after a fault that ends the judging of all rules.
     for script in ["exit 1", "unread", "fault membership; 1>2 vote 1 0@0 yes"] {
         assert_eq!(judge(script).verdict(), Verdict::Unknown, "{script}");
     }
@@ -314,6 +325,7 @@ fn a_proof_has_its_messages_and_the_restart_between_them() {
 #[test]
 fn a_late_message_of_a_forgotten_term_accuses_nobody() {
     let mut script = START.to_owned();
+    // n1 wins and commits in about twice as many terms as are remembered, so the votes of term 5 are forgotten.
     for term in 2..2 * elections::TERM_LIMIT {
         let previous = format!("{term}@{}", term - 1);
         let last = term + 1;
@@ -321,6 +333,7 @@ fn a_late_message_of_a_forgotten_term_accuses_nobody() {
             "; 1>2 vote {term} {previous} yes; 1>2 append {term} {previous} [{term}a] 0 yes; 1>2 append {term} {last}@{term} [] {last} -"
         );
     }
+
     let check = judge(&(script + "; 1>3 append 5 6@5 [] 6 -"));
     assert_eq!(check.verdict(), Verdict::Valid, "{}", check.message);
 }

@@ -13,6 +13,7 @@ fn panic(node: u16) -> Observed {
 }
 
 /// Judges a run of three nodes, in which all writes from 13 s on are refused.
+/// Returns whether that silence follows a loss of nodes that the system claims to survive.
 fn is_silent(run: Run) -> bool {
     let stored = include_str!("../../../../../testdata/report/valid/plan.json");
     let plan = PlanRecord { nodes: 3, ..serde_json::from_str(stored).unwrap() };
@@ -24,6 +25,7 @@ fn is_silent(run: Run) -> bool {
 
 #[test]
 fn a_node_that_has_served_since_its_panic_is_not_lost() {
+    // n2 panics at 10 s, and n1 at 12 s. Between the two, the node that the row names serves a write.
     for (write, is_noted, why) in [
         ("write c ok - n2", true, "only n1 is lost"),
         ("write c ok - n3", false, "n2 may be lost too, which leaves no majority"),
@@ -35,6 +37,7 @@ fn a_node_that_has_served_since_its_panic_is_not_lost() {
 
 #[test]
 fn a_node_that_has_only_read_since_its_panic_is_lost() {
+    // The transactions of a `Run` only read.
     for read in ["read c ok - n1", "txn c ok - n1"] {
         assert!(is_silent(Run::new().seen(12, panic(1)).with(13..14, read)), "{read}");
     }

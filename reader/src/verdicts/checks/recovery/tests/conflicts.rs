@@ -12,6 +12,7 @@ fn a_cluster_that_only_conflicts_for_the_whole_limit_has_not_passed() {
     let adds = ["add c fail conflict", "add d fail conflict"];
     let acquires = ["acquire c fail conflict", "acquire d fail conflict"];
 
+    // The conflicts begin at 10 s. Until 25 s they outlast the limit of 10 s, and until 15 s they do not.
     for (run, result, why) in [
         (
             conflicts(adds, 25),

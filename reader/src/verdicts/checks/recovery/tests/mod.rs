@@ -26,6 +26,7 @@ fn at(second: u64) -> Nanos {
     Nanos(second * 1_000_000_000)
 }
 
+/// Returns a fault from `start` to `end`, in seconds. Without an `end`, it was never healed.
 fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
     let fault = class.to_owned();
     let detail = "n1".to_owned();
@@ -40,6 +41,7 @@ fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
     }
 }
 
+/// Returns an observation that the machine was overloaded.
 fn late_timers() -> Observed {
     let stall_p99_ms = 900.0;
     let stall_max_ms = 900.0;
@@ -55,6 +57,7 @@ struct Run {
     injections: Vec<Injection>,
     observations: Vec<Observation>,
     shards: Vec<ShardRecord>,
+    /// Whether the system claims the limit. Only then is a delay a violation.
     is_claimed: bool,
     waits: Option<Vec<WaitRecord>>,
     effects: Option<ModelEffects>,
@@ -85,6 +88,7 @@ impl Run {
         self
     }
 
+    /// Adds a line of `shards.jsonl`.
     fn line(mut self, second: u64, what: ShardEvent) -> Self {
         self.shards.push(ShardRecord { time: at(second), what });
         self
@@ -136,6 +140,7 @@ impl Run {
     }
 
     /// Returns the verdict and the reason.
+    /// A check without a reason has `-` in its place.
     fn result(&self) -> String {
         let check = self.check();
         format!("{} {}", check.verdict(), check.code().unwrap_or("-"))
@@ -144,14 +149,19 @@ impl Run {
 
 #[test]
 fn a_key_that_fails_for_the_whole_limit_is_stuck() {
+    // The 11 reads from 10 s to 20 s span exactly the limit.
     let stuck = || Run::new().with(10..21, "read a info timeout");
     assert_eq!(stuck().result(), "invalid stuck-key");
     assert_eq!(stuck().check().message, "no read of key a succeeded for 10.0 s");
     assert!(stuck().check().violations[0].sentences[1].starts_with("11 of 11 attempts"));
+
+    // A key is stuck even if only its writes fail.
     let writes = Run::new().with(10..21, "write a fail locked").with(10..21, "read a ok");
     assert_eq!(writes.result(), "invalid stuck-key");
+    // Of two delays, the message names the longer one: the reads fail from 22 s to 39 s.
     let longer = writes.with(22..40, "read a info timeout").check().message;
     assert_eq!(longer, "no read of key a succeeded for 17.0 s");
+
     assert_eq!(Run { is_claimed: false, ..stuck() }.result(), "unknown stuck-key");
     assert_eq!(Run { injections: Vec::new(), ..stuck() }.result(), "invalid stuck-key");
     assert_eq!(stuck().state(), RecoveryState::Overdue);
@@ -160,7 +170,11 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
         RecoveryState::Healthy,
         "the final reads may succeed"
     );
+
+    // An overloaded machine may explain the delay.
     assert_eq!(stuck().seen(20, late_timers()).result(), "unknown stuck-key");
+
+    // A node that is down may take its keys with it.
     let node = NodeId(1);
     let status = records::RecordedStatus::Code(1);
     let cause = ExitCause::Permitted;
@@ -183,6 +197,7 @@ fn other_failures_of_a_key_accuse_nobody() {
     let deleted = Run { operations, ..Run::new() };
     let conflicting = || Run::new().with(10..30, "txn a,b fail conflict");
 
+    // For contrast, this run is stuck: `a` is read alone, but `b` is never read while the transactions conflict.
     assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
     let message = conflicting().with(15..16, "txn a ok").check().message;
     assert_eq!(message, "no joint read of the keys a, b succeeded for 19.0 s", "a itself was read");
@@ -203,18 +218,23 @@ fn other_failures_of_a_key_accuse_nobody() {
 
 #[test]
 fn open_transactions_are_stuck_only_if_they_outlast_the_clients() {
+    // At `second`, n1 reports that it has had open transactions without a break from `since` on.
     let busy = |run: Run, since, second| {
         let busy_since = Some(at(since));
         let replica = ReplicaReport { group: 2, prepared: 1, busy_since, ..Default::default() };
         run.line(second, ShardEvent::Replica { node: NodeId(1), replica }).result()
     };
+
+    // The limit counts from the heal at 9 s, or from `since` if that is later. These waits are 10 s, 9 s and 9 s.
     assert_eq!(busy(Run::new(), 6, 19), "invalid stuck-transaction");
     assert_eq!([busy(Run::new(), 6, 18), busy(Run::new(), 12, 21)], ["valid -"; 2]);
+    // While clients keep working, a healthy shard may always have some open transaction.
     assert_eq!(busy(Run::new().with(10..40, "write b ok"), 6, 40), "valid -");
 }
 
 #[test]
 fn a_split_must_end_within_the_limit_after_all_other_faults() {
+    // A split begins at 4 s, and its keys are still in transit at `last_seen`. A kill ends at `kill_end`.
     let result = |kill_end, last_seen| {
         let whole = split().remove(0);
         let in_transit = split().remove(3);
@@ -222,12 +242,15 @@ fn a_split_must_end_within_the_limit_after_all_other_faults() {
         let injections = vec![fault("split", 4, None), fault("kill", 5, kill_end)];
         Run { injections, ..run }.result()
     };
+
+    // The split has had the limit of 10 s to itself in the first run, 9 s in the second, and no time in the third.
     assert_eq!(result(Some(9), 19), "invalid stuck-handover");
     assert_eq!([result(Some(9), 18), result(None, 30)], ["unknown -"; 2]);
 }
 
 #[test]
 fn shards_that_never_rest_are_stuck_only_if_all_nodes_answered() {
+    // `is_stuck` says that all nodes answered every poll for the whole limit.
     let result = |is_stuck| {
         let unfinished = Some("group 1 had no leader".to_owned());
         Run::new().line(30, ShardEvent::End { unfinished, is_stuck }).result()
@@ -241,6 +264,8 @@ fn a_run_ends_only_when_a_node_has_had_its_whole_limit() {
         let run = Run { operations: Vec::new(), ..Run::new() }.with(seconds, "write a fail busy");
         (run.result(), run.state())
     };
+
+    // The limit counts from the first attempt. Writes fail for 10 s in the first run, and for only 1 s in the second.
     assert_eq!(state(10..21), ("invalid not-served".to_owned(), RecoveryState::Overdue));
     assert_eq!(state(19..21), ("unknown -".to_owned(), RecoveryState::Recovering));
     assert_eq!(Run::new().state(), RecoveryState::Healthy);
@@ -260,6 +285,7 @@ fn two_faults() -> Run {
 
 #[test]
 fn the_first_delay_hides_no_later_one() {
+    // Writes fail between the two faults, and the shards are stuck after the second.
     let end = ShardEvent::End { unfinished: Some("no leader".to_owned()), is_stuck: true };
     let check = two_faults().with(10..50, "write a fail busy").line(70, end).check();
     assert_eq!(check.code(), Some("not-served"));
@@ -281,6 +307,8 @@ fn a_later_fault_does_not_undo_a_missed_limit() {
 
     assert_eq!(two_faults().with(10..50, "read b info timeout").result(), "invalid not-served");
     assert_eq!(two_faults().with(10..50, "write b fail not-leader").result(), "invalid not-served");
+
+    // A key that was stuck for the limit stays a violation, even if it is served at last.
     let key = || two_faults().with(9..10, "read b ok").with(10..25, "read a fail locked");
     assert_eq!(
         [key().result(), key().with(25..26, "read a ok").result()],
@@ -290,6 +318,7 @@ fn a_later_fault_does_not_undo_a_missed_limit() {
 
 #[test]
 fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
+    // A dequeue may rightly fail for ever. Without any successful change, that is a doubt but no proof.
     let empty = || two_faults().with(10..40, "dequeue b fail empty");
     assert_eq!(empty().result(), "unknown not-served");
 
@@ -336,6 +365,7 @@ fn only_the_time_that_the_nodes_lost_is_forgiven() {
 
 #[test]
 fn a_busy_machine_does_not_explain_lasting_refusals() {
+    // The nodes lose every second to the machine, which would excuse any timeout.
     let starved = |run: Run| {
         let loss = |second| {
             WaitRecord::Machine(Loss { from: at(second), to: at(second + 1), lost: at(1) })
@@ -344,6 +374,8 @@ fn a_busy_machine_does_not_explain_lasting_refusals() {
     };
     let locked = |seconds| Run::new().with(seconds, "read a fail conflict");
 
+    // Even so, it is a violation if nearly all attempts are refused because of the data, for twice the limit and
+    // without a later success.
     for (run, verdict, is_machine_blamed, why) in [
         (locked(10..50), Verdict::Invalid, false, "the nodes answered"),
         (locked(10..50).with(20..21, "read a info timeout"), Verdict::Invalid, false, "one stray"),
@@ -414,6 +446,7 @@ fn a_service_that_has_worked_must_go_on_working() {
 
 #[test]
 fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
+    // Counts the advice to raise `--time`. `coverage` gives it because the requested pause was never injected.
     let hints = |run: Run| {
         run.judge(|facts| {
             let mut checks = [run.check(), coverage(facts).0];
@@ -433,6 +466,7 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
 
 #[test]
 fn more_time_is_not_advised_for_a_system_that_does_not_start() {
+    // The run was deployed, and never reached its work.
     Run::new().seen(0, Observed::Phase { phase: Phase::Deploy }).judge(|facts| {
         let mut checks = [power(facts, 0, false)];
         assert!(format!("{checks:?}").contains("--time"), "{checks:?}");
@@ -445,8 +479,12 @@ fn more_time_is_not_advised_for_a_system_that_does_not_start() {
 fn failures_with_pauses_between_them_are_no_pass() {
     let failing = || two_faults().with(10..14, "write b fail loading");
     let paused = || failing().with(19..23, "write b fail loading");
+    // The failures span 12 s, but no client asked between 13 s and 19 s, so the system may have served then.
     assert_eq!(paused().result(), "unknown not-served");
+    // Other changes that fail with the same error fill the pause.
     assert_eq!(paused().with(14..19, "cas b fail loading").result(), "invalid not-served");
+
+    // Failures from 10 s to 18 s are within the limit. The pass mentions them, because they took more than half of it.
     let close = failing().with(14..19, "write b fail loading").check().message;
     assert!(close.ends_with("8.0 s after an earlier one"), "{close}");
 }
@@ -462,6 +500,9 @@ fn a_function_that_worked_must_work_again() {
     let dequeue = |seconds| function("dequeue a ok 1", seconds, "dequeue a fail broken");
 
     assert!(cas(10..21).check().message.starts_with("no cas succeeded within 10.0 s"));
+
+    // Fewer than 5 failures in a row are taken for chance. If a healthy system may give the error, or a mismatch has
+    // ended the row, it takes 20.
     for (run, result, why) in [
         (cas(10..21).with(10..21, "cas a fail mismatch"), "invalid not-served", "no change"),
         (cas(10..21).with(21..22, "cas a ok"), "invalid not-served", "too late"),
@@ -495,8 +536,13 @@ fn a_model_says_what_may_wait_and_what_is_a_write() {
     let mut effects = ModelEffects::default();
     let take = || function("take a ok", 10..21, "take a info timeout");
     assert_eq!(result(take(), &effects), "invalid not-served");
+
+    // If the model says that a function may block, its timeouts prove nothing.
     effects.waiting.extend(["take", "read"]);
     assert_eq!(result(take().with(10..40, "read a info timeout"), &effects), "valid -");
+
+    // Every write but the first, which has the index 0, answers `ok` and declines a change that the model allows.
+    // That is no service, but a healthy system may answer so.
     effects.unchanged.extend(2..100);
     effects.declined.extend(2..100);
     let busy = Run { operations: vec![(1, "write a ok")], ..Run::new() };
@@ -508,20 +554,24 @@ fn a_queue_whose_drains_keep_failing_has_not_recovered() {
     let run = Run::new().seen(10, Observed::Phase { phase: Phase::FinalReads });
     let run = run.with(10..11, "drain b ok").with(11..14, "drain a info timeout");
     assert_eq!(run.check().message, "every final drain of 1 key failed");
+    // One drain that succeeds is enough for its key.
     assert_eq!(run.with(14..15, "drain a ok").result(), "valid -");
 }
 
 #[test]
 fn functions_that_do_little_without_a_fault_get_a_warning() {
     let hanging = |seconds| Run::new().with(seconds, "write a info timeout");
+    // An acquire that answers null has not got the lock.
     let refused = |seconds| function("acquire a ok 1", seconds, "acquire a ok");
     for (run, warning, is_expected) in [
+        // The sixth call is the write at 1 s from `Run::new`.
         (hanging(0..5), "5 of 6 calls of write timed out", true),
         // Too few of these timeouts precede the fault.
         (hanging(1..9), "timed out", false),
         (Run::new().with(0..5, "write a info reset"), "errors such as `reset`", true),
         // A system that has stopped serving altogether is left to the check `recovery`.
         (Run::new().with(10..40, "write a fail down"), "later calls", false),
+        // The five calls from 5 s to 9 s meet the fault, and do not count.
         (refused(5..30), "but in none of 20 later calls", true),
         // 19 later calls are one too few.
         (refused(5..29), "later calls", false),
@@ -535,6 +585,7 @@ fn functions_that_do_little_without_a_fault_get_a_warning() {
 fn changes_before_the_work_do_not_make_up_for_refusals_in_it() {
     let mut effects = ModelEffects::default();
     effects.reads = &["read"];
+    // Only the first write, which has the index 0, changes the state. It is at 1 s, and the work begins at 2 s.
     effects.unchanged.extend(2..100);
     let run = Run { effects: Some(effects), injections: Vec::new(), ..Run::new() };
     let check =
@@ -557,8 +608,11 @@ fn without_writes() -> Run {
 #[test]
 fn a_stall_is_told_by_what_still_works() {
     assert_eq!(stalls(&without_writes()), ["invalid: the cluster stopped serving"]);
+
+    // Without writes, it is the same failure whether or not reads work.
     let readable = without_writes().with(9..30, "read a ok");
     assert_eq!(stalls(&readable), stalls(&without_writes()));
+
     let unreadable = Run { operations: vec![(9, "write a ok")], ..Run::new() }
         .with(10..30, "read a info timeout");
     assert_eq!(stalls(&unreadable), ["invalid: reads stopped working, but writes did not"]);

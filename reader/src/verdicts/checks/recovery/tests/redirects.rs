@@ -34,6 +34,7 @@ fn an_unknown_redirect_counts_as_a_redirect() {
 #[test]
 fn a_hint_names_the_keys_for_the_usual_answer_of_a_follower() {
     let served = "write c ok 1 n2";
+    // `status-OK` stands for an answer of HTTP or gRPC that may mean "not the leader", if another node serves.
     for (run, has_hint, why) in [
         (follower("write b info status-OK", served), true, "the file does not list the answer"),
         (follower("write b info timeout", served), false, "a timeout is no answer"),
