@@ -87,6 +87,7 @@ mod tests {
         stall.logged_errors = vec!["once n2: KeyError: 7".to_owned()];
         let cause = MeasuredCause { id: stall.id(), ..MeasuredCause::default() };
 
+        // `not-served-bcd590` is the id of the stall.
         let expected = [
             ("Failure", format!("{}, the gravest of 2", wrong.id())),
             (

@@ -96,6 +96,7 @@ mod tests {
         for part in [
             "tests=\"3\" failures=\"1\" errors=\"1\"",
             "classname=\"harness.kv.h.edn\" name=\"x\"><system-out>",
+            // An unknown verdict is an error. A leading `::` is escaped, because GitHub would take it for a command.
             "name=\"x (2)\"><error message=\"a &lt; b\">unknown: a &lt; b\n&#58;:why</error>",
             // Both `x` and `x (2)` are taken.
             "name=\"x (3)\"><failure message=\"a &lt; b\">invalid: a &lt; b\n",

@@ -222,15 +222,18 @@ mod tests {
 
     #[test]
     fn no_run_passes_for_a_crash_whose_id_no_run_can_get() {
+        // A crash as three releases stored it. Today's runs can get only the id of the first.
         let current = Finding::of_output(&["Shutting down".to_owned()]);
         let signature = Signature::new(FailureKind::Crash, "Shutting down ·");
         let without_parts = Finding::new(signature, Gravity::Crash, "a node crashed");
         let only_message =
             json!({"name": "crashes", "verdict": "invalid", "message": "n1 ended: no entry"});
+
         let passed = [CheckName::Crashes, CheckName::Coverage];
         let passed = passed.map(|name| Check::of(name, Verdict::Valid, ""));
         let calm_run = Reach::of(&VerdictDocument::of("run", passed.into()));
 
+        // Without a comparable id, a run could have the same crash under another id, so it never counts as a pass.
         for (check, outcome, release) in [
             (crashes(current), TrialOutcome::Passed, "0.9.0"),
             (crashes(without_parts), TrialOutcome::Untested, "0.8.0"),

@@ -39,13 +39,16 @@ fn judged(
     document
 }
 
+/// Returns an exit of n2 with the code 1. `line` is the end of its log.
 fn exit(cause: &str, line: &str) -> Value {
     json!({"type": "exit", "node": "n2", "status": {"code": 1}, "cause": cause, "log": [line]})
 }
 
 #[test]
 fn a_crash_quotes_its_error_once_with_short_paths() {
+    // The error has a path within the run's folder, a long path, and a code that would clear the screen.
     let error = "error: /old/run/nodes/n2/wal is torn (/a/b/c/d/e/f.c) \x1b[2J";
+    // The first exit was injected, so only the second is a crash.
     let seen = [(1, exit("fault", "")), (3, exit("unexplained", error))];
     assert_snapshot("crash", &screen(crashes, &seen, &[(2, "opens"), (3, error), (4, error)]));
 }
@@ -62,6 +65,7 @@ fn the_report_of_a_sanitizer_breaks_a_promise_of_its_own() {
 
 #[test]
 fn a_crash_shows_its_error_and_the_code_that_called_the_logger() {
+    // The four innermost frames belong to the logger zap. The server's own code begins at `main.cut`.
     let logger = ["OnWrite", "Write", "log", "Panicf"];
     let frames =
         logger.iter().map(|method| format!("zap.{method}()\n\t/go/pkg/mod/zap@v1/zap.go:2\n"));
@@ -71,6 +75,7 @@ fn a_crash_shows_its_error_and_the_code_that_called_the_logger() {
         format!("panic: gap\n\ngoroutine 1 [running]:\n{frames}main.cut()\n\tlog.go:12\n{callers}");
     let mut crash = exit("unexplained", "");
     crash["log"] = json!(Vec::from_iter(log.lines()));
+
     let screen = screen(crashes, &[(3, crash)], &[]);
     assert!(screen.contains("n2 ended by itself (exit code 1): panic: gap\n"), "{screen}");
     assert!(screen.contains("main.cut()") && !screen.contains("zap"), "{screen}");
@@ -100,6 +105,8 @@ fn a_stall_shows_progress_and_what_repeats_until_the_limit() {
         check.details.limit_seconds = Some(4.0);
         check
     };
+
+    // The stall lasts from 2 s to 6 s. Only n1 advances in it, and `try 4` comes too late to count.
     let status = |node, commit| json!({"type": "status", "node": node, "role": "follower", "term": 2, "commit": commit, "last": 0});
     let seen = [(1, status("n1", 7)), (1, status("n2", 7)), (4, status("n1", 9))];
     let log = [(1, "rewinds"), (3, "try 1"), (4, "try 2"), (5, "try 3"), (9, "try 4")];
@@ -116,7 +123,11 @@ fn a_stall_lists_the_errors_that_the_nodes_survived() {
     let mut log = vec![(1, "Traceback (most recent call last):"), (1, "  File \"a.py\", line 1")];
     log.extend([(1, "db.Gap: 7"), (1, "FATAL no disk"), (2, "INFO no error")]);
     log.extend([(3, "ERROR cannot reach n1"), (4, "ERROR cannot reach n3")]);
+
     let screen = screen(judge, &[(1, exit("permitted", "FATAL no disk"))], &log);
+
+    // `FATAL no disk` ended the process, so it was not survived. The exception comes first, and the two errors that
+    // differ only in a number count as one.
     let expected = "survived\n    once n2: db.Gap: 7\n    2 times n2: ERROR cannot reach n1\n\n";
     assert!(screen.contains(expected), "{screen}");
 }
@@ -125,6 +136,8 @@ fn a_stall_lists_the_errors_that_the_nodes_survived() {
 fn a_divergence_shows_keys_and_the_logs_since_all_nodes_agreed() {
     let equal = |index, nodes| json!({"type": "equal-replicas", "index": index, "nodes": nodes});
     let state = |node, digest, value| json!({"type": "replica", "node": node, "index": 9, "digests": {"data": digest}, "differing": {"k": value}});
+
+    // All three nodes agree at 2 s, but only two at 7 s. So the logs run from 2 s to the difference at 9 s.
     let mut seen = vec![(2, equal(4, 3)), (7, equal(8, 2)), (9, state("n2", "b", None))];
     seen.extend(["n1", "n3"].map(|node| (9, state(node, "a", Some("1")))));
     let log = [(1, "starts"), (3, "restores 5"), (10, "stops")];

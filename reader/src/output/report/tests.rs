@@ -60,9 +60,12 @@ fn exhibits_and_commands_are_text_in_the_page_and_in_markdown() {
     let mut page = super::build(&inputs);
     let exhibits = serde_json::json!([{"lines": ["<q>```"]}, {"table": [["<q>"], ["<q>"]]}]);
     page.checks[0].details.exhibits = serde_json::from_value(exhibits).unwrap();
+
     let html = super::html(&inputs, &page);
     assert!(html.contains("<td>&lt;q&gt;") && html.contains("<code>harness retest "));
     assert!(!html.contains("<q>"));
+
+    // The exhibit has three backticks, so its fence needs four.
     let markdown = super::markdown(&inputs, &page);
     assert!(markdown.contains("````text\n<q>```\n````") && markdown.contains("sh\nharness logs "));
 }
@@ -107,11 +110,14 @@ fn hostile_text_stays_text() {
 fn further_violations_are_folded_away() {
     let mut page = super::page(&RunFolder::open(&testdata("invalid")).unwrap());
     assert!(!super::html(&Default::default(), &page).contains("id=\"others\""));
+
     page.violations.extend([page.violations[0].clone(), page.violations[0].clone()]);
     assert!(
         !super::html(&Default::default(), &page).contains("id=\"others\""),
         "no proof is repeated"
     );
+
+    // With culprits of their own, the two copies are different violations.
     page.violations[1].explanation.culprit = Some(1);
     page.violations[2].explanation.culprit = Some(2);
     let html = super::html(&Default::default(), &page);
@@ -160,6 +166,8 @@ fn the_kind_of_a_node_is_shown_and_an_unknown_version_is_not() {
         "ports": {"peers": [], "client": 1}, "has_probe": false}]);
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
+
     let html = render(&RunFolder::open(folder.path()).unwrap());
+    // `reference` is the name of the system, which the version would follow.
     assert!(html.contains(r#""kinds":{"n2":"filer"}"#) && !html.contains("reference unknown"));
 }

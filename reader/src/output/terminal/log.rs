@@ -87,6 +87,7 @@ mod tests {
         tracing::subscriber::with_default(log, || {
             assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
             assert!(tracing::event_enabled!(target: "drivers::etcd", tracing::Level::DEBUG));
+            // Without a target, the event belongs to this crate.
             assert!(tracing::event_enabled!(tracing::Level::DEBUG));
             assert!(
                 !tracing::event_enabled!(target: "h2::codec", tracing::Level::DEBUG),

@@ -214,6 +214,7 @@ mod tests {
     #[test]
     fn a_view_makes_room_before_it_saves_the_cursor() {
         let codes = below_cursor(&["a".to_owned(), "b\x1b[H".to_owned()]);
+        // `ESC 7` saves the cursor, and `ESC 8` restores it. The `ESC [H` in the second line would move it.
         let (room, view) = codes.split_once("\x1b7").unwrap();
         assert_eq!(room, "\x1b[K\x1bD\x1bD\x1b[2A", "two lines down, and as many up");
         assert_eq!(

@@ -148,6 +148,7 @@ fn only_omissions_that_fit_the_system_keep_a_line_of_their_own() {
         );
     }
 
+    // The two flags are `is_verbose` and `is_series`.
     let events = status::omissions(&plan, false, false);
     let lines = events.iter().filter_map(|event| status::line(event, Duration::ZERO));
     let expected = [
@@ -176,6 +177,7 @@ fn document(verdict: Verdict, mut check: Check) -> VerdictDocument {
     }
 }
 
+/// Returns an operation of a proof, with times in ms. Without `to`, its outcome is unknown.
 fn row(
     operation: u64,
     process: &str,
@@ -341,6 +343,7 @@ fn summaries(plain: Style) -> String {
 
 #[test]
 fn other_violations_are_counted_by_key() {
+    // Returns the summary of a check with one violation for each entry of `keys`.
     let told = |keys: &[&str]| {
         let mut check = Check::new("linearizable", Verdict::Invalid, "key k17");
         let of = |key: &&str| Violation { key: Some((*key).to_owned()), ..violation() };
@@ -349,6 +352,7 @@ fn other_violations_are_counted_by_key() {
         let document = document(Verdict::Invalid, check);
         summary::render_with(&document, &context(), &Style::default(), is_verbose)
     };
+
     assert!(!told(&["a"]).contains("violations") && !told(&["a"]).contains("keys failed"));
     assert!(told(&["a", "a"]).contains("This is the first of 2 violations."));
     assert!(told(&["a", "b", "a", "b"]).contains("on key a (2 keys failed)"));
@@ -362,10 +366,14 @@ fn a_long_proof_is_drawn_in_part() {
     let mut check = Check::new("linearizable", Verdict::Invalid, "key k17");
     check.violations.push(proof);
     let text = summary::render(&document(Verdict::Invalid, check), &context(), &Style::default());
+
+    // A drawing has at most 40 operations. 72,804 is the sum of the counts in `document`.
     assert_eq!(text.matches("c1 → n1  write 3").count(), 40, "{text}");
     assert!(text.contains("… and 30 more"), "{text}");
     assert!(text.contains("Counterexample: 70 of 72,804 operations"), "{text}");
     assert!(text.contains("write 7 had finished"), "{text}");
+
+    // The summary is longer than a screen, so its last lines repeat the headline.
     let end = Vec::from_iter(text.lines().rev().take(6)).concat();
     assert!(end.contains("write 7 had finished"), "the headline has scrolled away: {text}");
 }
@@ -377,6 +385,8 @@ fn colour_changes_no_word() {
     let document = document(Verdict::Invalid, check);
     let painted =
         summary::render(&document, &context(), &Style { colour: true, ..Style::default() });
+
+    // Remove each colour code, which runs from `ESC [` to `m`.
     let mut plain = String::new();
     let mut rest = painted.as_str();
     while let Some(at) = rest.find("\x1b[") {
@@ -384,6 +394,7 @@ fn colour_changes_no_word() {
         rest = &rest[at + rest[at..].find('m').unwrap() + 1..];
     }
     plain.push_str(rest);
+
     assert_eq!(plain, summary::render(&document, &context(), &Style::default()));
 }
 

@@ -176,13 +176,16 @@ mod tests {
     #[test]
     fn a_live_line_ends_after_a_fact_or_a_word() {
         let line = "4 s   fault: partition n1 n3, kill n2   p99 31 ms";
+        // Only 7 columns are left for the last fact, so it is left out.
         assert_eq!(shortened(line, 44), "4 s   fault: partition n1 n3, kill n2");
+        // 30 columns are left for the second fact, which is enough to show its beginning.
         assert_eq!(shortened(line, 33), "4 s   fault: partition n1 n3, …");
         assert_eq!(shortened(line, 0), "");
     }
 
     #[test]
     fn a_command_is_broken_only_between_words() {
+        // The command has three words: an escaped space, or one within `"$(printf …)"`, ends none.
         let lines = command_lines(r#"ls a\ b\  "$(printf 'c')""#, 5);
         assert_eq!(indented("", &lines, 5), "ls\na\\ b\\ \n\"$(printf 'c')\"");
     }
@@ -191,7 +194,9 @@ mod tests {
     fn commands_and_paths_stay_whole() {
         assert_eq!(hanging("a: ", "try it `--keys 3` now", 18), "a: try it\n   `--keys 3` now");
         assert_eq!(hanging("", "try `chmod +x a\\`\\ b` now", 10), "try\n`chmod +x a\\`\\ b`\nnow");
+        // The path takes 16 of the 17 columns, so it gets a line of its own with a smaller indent.
         assert_eq!(hanging("a: ", "results/latest/x", 17), "a:\n results/latest/x");
+        // Any other long word is broken. Each of these characters takes two of the 10 columns after the prefix.
         assert_eq!(hanging("a: ", "日本語日本語", 13), "a: 日本語日本\n   語");
     }
 }

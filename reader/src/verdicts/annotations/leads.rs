@@ -201,6 +201,7 @@ mod tests {
     }
 
     /// Counts the leads of a run of 20 s with a fault from 5 to 8 s. Its node logs the `text` in each of the `seconds`.
+    /// `is_served` says whether the read of a second succeeds.
     fn count(text: &str, seconds: Range<u64>, is_served: fn(u64) -> bool) -> usize {
         let directory = tempfile::tempdir().unwrap();
         let folder = RunFolder::at(directory.path());
@@ -244,7 +245,9 @@ mod tests {
         assert_eq!(count("INFO no error", 6..20, |_| true), 0);
         assert_eq!(count("ERROR older than the fault", 4..20, |_| true), 0);
         assert_eq!(count("ERROR ends by itself", 6..15, |_| true), 0);
+        // The cluster serves only from 17 s on, which leaves no calm period of 3 s.
         assert_eq!(count("ERROR slow recovery", 6..20, |second| second > 16), 0);
+        // Every other read fails, so the node may only be logging those requests.
         assert_eq!(count("ERROR told to clients", 6..20, |second| second % 2 == 0), 0);
     }
 }

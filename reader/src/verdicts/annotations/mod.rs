@@ -99,6 +99,7 @@ fn name_known_bugs(checks: &mut [Check], evidence: &Evidence<'_>) {
 /// Stops and returns `None` as soon as the records lack something.
 fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> Option<()> {
     let Evidence { facts, receipts, plan, .. } = evidence;
+    // A history that is checked alone has no observations. Its origin must not claim that no fault was injected.
     if facts.observations.is_empty() {
         return None;
     }
@@ -146,6 +147,7 @@ mod tests {
     fn each_occurrence_of_a_failure_has_its_own_window() {
         const SECOND: u64 = 1_000_000_000;
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        // n2 is killed from 10 s to 15 s, and paused from 100 s to 105 s.
         let receipts = [(1, "kill", 10), (2, "pause", 100)].map(|(id, class, start)| {
             let receipt = json!({"id": id, "fault": class, "target": "one", "nodes": ["n2"], "injected": start * SECOND,
                 "in_effect": start * SECOND, "healed": (start + 5) * SECOND, "evidence": {}, "effective": true, "reason": ""});
@@ -174,6 +176,8 @@ mod tests {
     #[test]
     fn the_last_strike_is_a_warning_only_in_the_document() {
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        // A strike is a fault that is aimed at a moment in a node's work. Here n2 is killed at `connect`, and crashes
+        // later by itself.
         let strike =
             json!({"node": "n2", "moment": "connect", "in_restart": false, "waited_ms": 0});
         let receipt = json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n2"], "injected": 1, "in_effect": 1,

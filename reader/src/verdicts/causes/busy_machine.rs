@@ -92,6 +92,7 @@ mod tests {
     }
 
     /// Returns the hints of a check after a run with a new term in each second from 11 to 20.
+    /// The busy machine takes `lost_percent` of each second from the nodes.
     fn hints(name: CheckName, lost_percent: u64, injections: &[Injection]) -> Vec<String> {
         let work = Observation { time: at(1), what: Observed::Phase { phase: Phase::Work } };
         let mut observations = vec![work];

@@ -211,6 +211,7 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
 
 #[test]
 fn more_time_is_advised_only_where_it_helps() {
+    // Returns the advice after `count` partitions without an effect.
     let hints = |count: usize, cause| {
         let mut run = Run::with_n1(&[]);
         run.injections[0].ineffective = Some(String::new());
@@ -218,8 +219,12 @@ fn more_time_is_advised_only_where_it_helps() {
         run.injections = vec![run.injections[0].clone(); count];
         advice::for_class(&run.facts(), "partition")
     };
+
+    // A longer run may help after fewer than four attempts, but not after nine.
     assert!(hints(0, None).contains("`--time`") && hints(1, None).contains("`--time`"));
     assert!(!hints(9, None).contains("`--time`"));
+
+    // If the nodes sent nothing, only another class of faults helps.
     let idle = hints(1, Some(faults::Cause::NoTraffic));
     assert!(idle.contains("`--faults pause`") && !idle.contains("`--time`"), "{idle}");
 }
@@ -230,9 +235,15 @@ fn an_idle_link_is_excused_only_if_the_nodes_never_talked() {
     run.injections[0].cause = Some(faults::Cause::NoTraffic);
     let is_moot =
         |run: &Run, class| advice::cannot_matter(class, &run.injections, &run.observations);
+
+    // The nodes may only have been silent during the partition.
     assert!(!is_moot(&run, "partition"));
+
+    // Now they were silent for the whole run. That excuses only a class that was injected, which `flap` was not.
     run.observations.push(seen(70, Observed::NoPeerTraffic));
     assert!(is_moot(&run, "partition") && !is_moot(&run, "flap"));
+
+    // The partition itself must also have found no traffic.
     run.injections[0].cause = None;
     assert!(!is_moot(&run, "partition"));
 }

@@ -283,6 +283,7 @@ mod tests {
     use history::{Event, Kind, Nanos, NodeId, Process};
     use serde_json::json;
 
+    /// Returns the links between two groups of nodes. Each link from `a` to `b` is followed by its reverse.
     fn both(a: &[u16], b: &[u16]) -> Vec<(NodeId, NodeId)> {
         let pairs = a.iter().flat_map(|a| b.iter().map(move |b| (NodeId(*a), NodeId(*b))));
         pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect()
@@ -322,11 +323,14 @@ mod tests {
     fn sides_are_named() {
         let cut = both(&[1, 3], &[2, 4, 5]);
         assert_eq!(detail(&[NodeId(1), NodeId(3)], &cut, "isolate"), "n1 n3 ┃ n2 n4 n5");
+
+        // A cut in one direction leaves no separate sides, so the name of the shape is shown.
         let one_way: Vec<_> = cut.into_iter().step_by(2).collect();
         assert_eq!(detail(&[NodeId(1), NodeId(3)], &one_way, "one-way-out"), "one-way-out n1 n3");
         assert_eq!(detail(&[NodeId(2)], &[], ""), "n2");
     }
 
+    /// Returns the receipt of fault 1, which hit n2 and was never healed. `fields` replace those of the receipt.
     fn receipt(fault: &str, fields: &serde_json::Value) -> Receipt {
         let mut receipt = json!({"id": 1, "fault": fault, "target": "one", "nodes": ["n2"], "injected": 3,
             "in_effect": 4, "healed": null, "evidence": null, "effective": false, "reason": ""});
@@ -347,6 +351,7 @@ mod tests {
             ("partition", Some("bridge"), &bridged, "network partition n1 ┃ n3 bridged by n2"),
         ] {
             let new = &injections(&[receipt(fault, &json!({"shape": shape, "cut": cut}))], &[])[0];
+            // An earlier release stored only the text of the detail, from which the loader reads the values again.
             let old = crate::verdicts::migrate::injection(&Overlap::from(new));
             assert_eq!([new.caption(), old.caption()], [caption; 2]);
             assert_eq!(new.targets(), old.targets());
@@ -370,6 +375,7 @@ mod tests {
         }
     }
 
+    /// Returns the event of the history with which fault 1, a kill of n2, starts or ends.
     fn event(time: u64, phase: &str) -> Event {
         Event {
             index: time,

@@ -111,6 +111,8 @@ mod tests {
     use super::*;
     use crate::verdicts::{Doubt, Subject};
 
+    /// Shows four stored checks: `isolation` with the verdict `first`, two untested ones, and a valid one.
+    /// `reason` is that of the untested `coverage`.
     fn checks(first: Verdict, reason: Option<Reason>) -> ShownChecks {
         let untested = |name, text| Check::doubted(name, Doubt::untested(Subject::Work, text, ""));
         let mut coverage = untested(CheckName::Coverage, "too little was tested");
@@ -135,6 +137,7 @@ mod tests {
         assert_eq!(
             rows,
             [
+                // Loading the check has put plain words before `G1a`.
                 "not serializable: a failed write was read (G1a); 2 appends seem lost",
                 "up to 3 open"
             ]

@@ -63,19 +63,22 @@ mod tests {
 
     #[test]
     fn only_an_answer_before_that_of_the_proof_is_named() {
-        // Both reads are wrong. They end at 15 and 25 ms.
+        // Both reads miss the write. An operation is named by the index of its invocation, so the reads are #2, which
+        // n2 answers at 15 ms, and #4, which n3 answers at 25 ms.
         let input = input("kv", "write 41; read null; n3:read null", &[]);
         let document = judge(&input, &CheckOptions::default()).unwrap().0;
         let check = &document.checks[0];
         let window =
             Window::of_failure(check.failures()[0], check, &Facts::of(&input.history)).unwrap();
+
+        // The window ends with the first wrong answer, #2. The proof marks the same read, so there is nothing to add.
         let mut proof = check.violations[0].clone();
         assert!(
             FirstSign::find(&window, &proof, &input.history).is_none(),
             "the proof has the first read"
         );
 
-        // Let the proof end with the second read, as that of a loss does.
+        // Make the proof mark #4 in place of #2, as the proof of a loss marks a later read. #2 is then an earlier sign.
         let marked = proof.operations.iter_mut().find(|row| row.operation == 2).unwrap();
         marked.operation = 4;
         marked.completed = Some(Nanos(25_000_000));

@@ -71,6 +71,7 @@ mod tests {
     fn an_exit_that_was_not_injected_is_named_if_it_is_near_the_failure() {
         let near = [(27, "n1", "permitted"), (28, "n2", "unexplained")];
         let text = line(CheckName::Assertions, &near).unwrap();
+        // n2 ended later, but the node of the failure is preferred. Its exit came 3 s before the failure.
         assert!(text.starts_with("n1 ended (exit code 3) 3"), "{text}");
         assert!(text.contains("`restart_on` allows. It is one of 2 exits"), "{text}");
         assert_eq!(

@@ -149,6 +149,8 @@ mod tests {
     #[test]
     fn a_key_is_tied_to_the_handover_of_its_range() {
         let groups: Vec<GroupHistory> = groups(&timed(split())).into_values().collect();
+
+        // In group 1, n2 follows n1 as the leader at 2 s. From 3 s to 6 s, the range with key 2 moves to group 2.
         let at = |key, seconds: u64| home(key, &groups, Nanos(seconds * 1_000_000_000)).unwrap().1;
         assert_eq!(at("1", 9), "Key 1 was in group 1 on n1 n2 n3 (leader n2).");
         assert_eq!(at("2", 1), "Key 2 was in group 1 on n1 n2 n3 (leader n1).");
@@ -161,6 +163,7 @@ mod tests {
     #[test]
     fn only_what_happened_during_the_operations_is_named() {
         let groups: Vec<GroupHistory> = groups(&timed(split())).into_values().collect();
+        // Group 1 changes its leader at 2 s, and hands keys to group 2 from 3 s to 6 s.
         let during = |from: u64, to: u64| {
             sentences(&groups, Nanos(from * 1_000_000_000), Nanos(to * 1_000_000_000)).join(" ")
         };
@@ -169,6 +172,7 @@ mod tests {
             during(4, 5),
             "Handovers meanwhile: keys split off from group 1 to group 2 on n1 n2 n3."
         );
+        // n1 claims to lead again at 7 s, but in its old term.
         assert_eq!(during(7, 9), "");
     }
 }

@@ -24,6 +24,8 @@ pub(crate) fn judged(
     judge(&input(workload, operations, polls), &CheckOptions::default()).unwrap().0
 }
 
+/// Builds the input of [`judged`]. Each operation takes 5 ms, and its key is `k7` unless it names another.
+/// Without an answer, it returns its argument. `mismatch` before the answer makes it fail, and `timeout` unknown.
 pub(super) fn input(
     workload: &str,
     operations: &str,
@@ -133,6 +135,7 @@ fn headlines_use_the_words_of_the_workload() {
             "write@k3 5; read null 5",
             "n2 returned 5 for key k7, a value that came from another key, k3",
         ),
+        // Two keys had the 5, so neither is named as its source.
         (
             "kv",
             "write@k3 5; write@k4 5; read null 5",
@@ -145,6 +148,7 @@ fn headlines_use_the_words_of_the_workload() {
 
 #[test]
 fn a_leader_is_deposed_only_after_another_was_seen() {
+    // Returns the role of n2 in its read from 10 to 15 ms, if n1 is seen to lead a later term at `elected_ms`.
     let role = |elected_ms| {
         let polls = [(0, "n2", "leader", 1), (elected_ms, "n1", "leader", 2)];
         explain("kv", "write 41; read null", &polls).roles.pop().unwrap().text
@@ -193,6 +197,7 @@ fn a_role_that_was_not_observed_is_not_stated() {
     assert_eq!(roles(&[(0, "n2", "running", 0)]), 0, "`running` is no role");
 }
 
+/// Returns a partition that cuts n5 off from n1, n2 and n4, and is never healed.
 fn partition(start_ms: u64) -> Injection {
     let links = |other| [faults::Link::new(NodeId(5), other), faults::Link::new(other, NodeId(5))];
     Injection {
@@ -211,6 +216,9 @@ fn partition(start_ms: u64) -> Injection {
 fn a_scene_lasts_from_the_last_fault_to_the_wrong_answer() {
     let document = judged("kv", "read null; write 41; read null", &[]);
     let found = scene(&document, &[partition(1), partition(2), partition(26)], &[]);
+
+    // The wrong answer comes at 25 ms, so the last fault before it is the partition at 2 ms.
+    // n2 gave that answer, n1 took the write, and n5 was cut off.
     let nodes = [2, 1, 5].map(NodeId).to_vec();
     let key = Some("k7".to_owned());
     let to = Nanos(25_000_000);
@@ -259,12 +267,14 @@ fn the_window_of_a_loss_ends_before_the_drain_that_proves_it() {
 #[test]
 fn a_scene_holds_the_whole_proof_however_long_ago_it_began() {
     let mut input = input("kv", "write 41; read null", &[]);
+    // Move the read to 90 s. The write that it misses still begins at 0.
     let read = &mut input.history.operations[1];
     read.invoked = Nanos(90_000_000_000);
     (read.start, read.end) = (read.invoked.0, Some(read.invoked.0 + 1));
     if let history::Outcome::Ok { time, .. } = &mut read.outcome {
         *time = Nanos(read.invoked.0 + 1);
     }
+
     let document = judge(&input, &CheckOptions::default()).unwrap().0;
     assert_eq!(scene(&document, &[], &[]).unwrap().from, Nanos(0));
 }
@@ -275,6 +285,7 @@ fn the_scene_of_a_crash_ends_with_the_exit() {
         let exit = json!({"time": ms * 1_000_000, "type": "exit", "node": "n3", "status": {"other": ""}, "cause": cause});
         serde_json::from_value(exit).unwrap()
     };
+    // The message names another node, which the scene must ignore.
     let checks =
         vec![Check::new("crashes", Verdict::Invalid, "n7 is innocent").at_nodes(&[NodeId(3)])];
     let document = VerdictDocument { checks, ..VerdictDocument::provisional("run") };
@@ -299,11 +310,13 @@ fn every_leader_during_a_violation_is_named() {
 
 #[test]
 fn a_follower_is_named_with_its_leader() {
+    // n2 follows n3, and answers the read from 10 to 15 ms. n1 is seen to lead a later term at `elected_ms`.
     let document = |elected_ms| {
         let polls =
             [(0, "n3", "leader", 1), (0, "n2", "follower", 1), (elected_ms, "n1", "leader", 2)];
         judged("kv", "write 41; read null", &polls)
     };
+
     assert!(
         super::headline(&document(1))
             .ends_with(", while n2 was last seen following the deposed leader n3")
@@ -324,6 +337,7 @@ fn an_append_that_shows_later_is_not_called_lost() {
 
 #[test]
 fn times_replace_the_cases_of_a_proof() {
+    // T3 reads x from T2, but y from T1.
     let history = r#"txn [["w","x",1],["w","y",2]]; txn [["w","x",3],["w","y",4]]; txn [["r","x",3],["r","y",2]]"#;
     assert_eq!(
         explain("rw-register", history, &[]).reasons[..2],
@@ -347,6 +361,7 @@ fn a_write_is_called_lost_only_if_the_cluster_was_asked() {
     let lost = judge(&asked(unasked()), &CheckOptions::default()).unwrap().0;
     assert_eq!(super::headline(&lost), "The acknowledged write of 2 is lost: n2 returned 1 for k7");
     assert!(lost.checks[0].advice().is_none());
+
     let missed = judge(&unasked(), &CheckOptions::default()).unwrap().0;
     assert_eq!(super::headline(&missed), "n2 returned 1 for k7 after 2 had been acknowledged");
 }
@@ -389,6 +404,7 @@ fn every_violation_has_a_kind_or_is_said_to_have_none() {
 #[test]
 fn an_operation_that_the_explanation_does_without_is_not_drawn() {
     let document = judged("kv", "write 1; cas [1,2]; write 3; read null 2", &[]);
+    // The checker needs `write 1` only as the input of the compare-and-set.
     let rows = super::needed_rows(&document.checks[0], 0);
     assert_eq!(
         Vec::from_iter(rows.iter().map(|row| &*row.text)),
@@ -421,7 +437,7 @@ pub(crate) fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
     }
 }
 
-/// Returns the receipt of a fault, with times in ms.
+/// Returns the receipt of a fault, with times in ms. Its id is its `start`.
 fn receipt(fault: &str, node: &str, start: u64, end: u64) -> faults::Receipt {
     let receipt = json!({"id": start, "fault": fault, "target": "one", "nodes": [node], "injected": start * 1_000_000,
         "in_effect": start * 1_000_000, "healed": end * 1_000_000, "evidence": {}, "effective": true, "reason": ""});
@@ -458,6 +474,7 @@ fn the_terminal_does_not_repeat_the_objection_of_the_drawing() {
 #[test]
 fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     let mut input = input("kv", "write 1; write 2", &[]);
+    // 1 is written at 250 ms, and 2 at 450 ms.
     for (write, millis) in input.history.operations.iter_mut().zip([250, 450]) {
         write.invoked = Nanos(millis * 1_000_000);
     }
@@ -473,6 +490,7 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
     let injections = &[100, 200, 300, 400, 500, 520, 540].map(|start| kill(2, start, start + 10));
 
+    // The replicas are found to differ at 600 ms. `expected` has the starts of the three kills that are named.
     for (case, seen, expected) in [
         // Without a known beginning, the latest faults are named.
         ("no bound", vec![], [540, 520, 500]),
@@ -499,6 +517,7 @@ fn a_window_ends_with_the_wrong_answer_although_the_proof_has_a_later_one() {
     let mut violation =
         judged("kv", "write 1; write 2; read null 1", &[]).checks.remove(0).violations.remove(0);
     let wrong = violation.blocked[0].operation;
+    // Let the first operation of the proof end after the wrong read.
     violation.operations[0].completed = Some(Nanos(u64::MAX));
 
     assert_eq!(violation.contradicting_row().unwrap().operation, wrong);

@@ -306,6 +306,7 @@ mod tests {
     fn only_a_miss_that_belongs_to_the_proof_dates_a_failure() {
         let input = input("kv", "write@a 1; read@a null; write@b 2; read@b null; read@b null", &[]);
         let operations = &input.history.operations;
+        // Each pair has the positions of a read and of the write that it misses. The proof is that of the last read.
         let misses = [(1, 0), (3, 2), (4, 2)].map(|(read, write)| WrongAnswer {
             operation: &operations[read],
             kind: AnswerKind::LostWrite,
@@ -317,6 +318,7 @@ mod tests {
             repeat: None,
         });
 
+        // The proof confirms the state at `from`. `first` is the position of the read that dates the failure.
         for (from, first, why) in [
             (Nanos(0), 3, "it is the first miss on key b"),
             (operations[4].invoked, 4, "the state was confirmed after the first miss"),

@@ -77,6 +77,7 @@ fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_id() {
         assert!(ids.insert(failure.id()), "{file}");
         assert!(signal.is_some() || uncaught(&recorded(&output)).is_some(), "{file}");
 
+        // Neither other folders nor earlier lines of the log may make it another crash.
         let elsewhere =
             output.replace("/src/store/", "/home/ci/work/").replace("/opt/go-1/", "/usr/local/go/");
         assert!(accepts(&failure, &crash(&elsewhere, signal)), "{file}: {:?}", failure.outputs);
@@ -90,6 +91,7 @@ fn a_real_trace_is_named_by_its_innermost_cause_and_keeps_its_id() {
 fn the_trace_after_a_signal_names_the_functions() {
     let glog = "*** SIGSEGV (@0x8) received by PID 7; stack trace: ***\n    @ 0x7f20 (unknown)\n    \
         @ 0x4a10 db::Log::Cut()\n    @ 0x4a20 db::Apply()\n    @ 0x7f09 start_thread";
+    // Redis prints the function that crashed below `EIP:`.
     let redis = "7:M 1:00 # Redis 7 crashed by signal: 11\nEIP:\nredis *:1(cut+0x4)[0x55]\n\
         Backtrace:\n/lib/libc.so.6(+0x3c)[0x7f]\nredis *:1(idle+0x4)[0x56]";
     let expected = "SIGSEGV · in db::Log::Cut, called by db::Apply";
@@ -108,6 +110,7 @@ fn an_error_that_the_node_survived_names_no_crash() {
         assert_eq!(super::crash::last_error(&recorded(&output)).unwrap(), "no space");
     }
 
+    // A fatal line names the crash in place of the signal, but a mere error does not.
     assert_eq!(name("FATAL no term", Some(libc::SIGTRAP)), "FATAL no term · no trace");
     assert_eq!(
         name("ERROR no term", Some(libc::SIGABRT)),
@@ -117,6 +120,7 @@ fn an_error_that_the_node_survived_names_no_crash() {
 
 #[test]
 fn one_place_is_one_failure() {
+    // The two traces differ in their messages, but have the same exception in the same place.
     let torn = trace("python-wrapped").replace("cannot start", "cannot go on");
     let empty =
         trace("python-wrapped").replace("Unterminated string starting at", "Expecting value");
@@ -124,11 +128,14 @@ fn one_place_is_one_failure() {
     let mut check = Check::of(CheckName::Crashes, Verdict::Invalid, "");
     check.set_findings(crashes);
     assert_eq!(check.failures().len(), 1);
+
+    // Go has two words for a file that is cut off, depending on where.
     assert_eq!(crash("panic: unexpected EOF", None).id(), crash("panic: EOF", None).id());
 }
 
 #[test]
 fn a_cause_without_own_frames_has_those_of_its_wrapper() {
+    // The cause has only a frame of the JDK. `a.Other` begins an unrelated trace.
     let output = "Exception in thread \"a\" a.Failed\n\tat db.Log.cut(Log.java:1)\n\
         Caused by: java.io.EOFException\n\tat java.io.A.read(A.java:1)\n\
         a.Other\n\tat db.Peer.send(Peer.java:1)";
@@ -493,6 +500,7 @@ fn an_error_that_the_process_has_left_behind_does_not_make_a_known_crash_new() {
 
 #[test]
 fn a_function_that_checks_something_particular_is_no_helper() {
+    // The id has the two innermost functions. If `function` were skipped as a helper, its caller would change the id.
     for function in ["checkQuorum", "ensure_leader", "verifyLog"] {
         let [one, other] = ["tick", "step"]
             .map(|caller| go_panic("no entry", &format!("db.cut db.{function} db.{caller}")));
@@ -502,6 +510,7 @@ fn a_function_that_checks_something_particular_is_no_helper() {
 
 #[test]
 fn a_crash_on_a_crash_state_keeps_its_own_window() {
+    // The same crash shows in the live run during a kill, and on a crash state during a pause.
     let checks =
         [(CheckName::Crashes, "kill"), (CheckName::States, "pause")].map(|(name, class)| {
             let mut check = Check::of(name, Verdict::Invalid, "n1 ended");
@@ -511,6 +520,8 @@ fn a_crash_on_a_crash_state_keeps_its_own_window() {
         });
     let document = VerdictDocument::of("run", checks.to_vec());
     let [live, on_state] = checks.each_ref().map(|check| &check.findings[0].faults_in_window);
+
+    // It is listed once, with the window of the live crash. Each finding still has its own.
     assert_eq!(document.failures.len(), 1);
     assert_eq!(&document.failures[0].faults_in_window, live);
     let windows = document.findings().into_iter().map(|finding| &finding.faults_in_window);

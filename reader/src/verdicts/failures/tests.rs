@@ -67,6 +67,7 @@ fn a_panic_without_a_backtrace_may_be_one_with_any() {
 
 #[test]
 fn a_dot_in_an_error_does_not_begin_the_place() {
+    // ` · ` also separates the error from the place in a stored signature, so the test stores and loads both.
     let [plain, longer] = ["boom", "boom · disk"].map(|error| {
         let log = format!("thread 'a' panicked at /rustc/a.rs:1:2:\n{error}");
         Signature::deserialize(serde_json::json!(crash(&log).signature)).unwrap()
@@ -106,20 +107,24 @@ fn rewording_a_message_changes_no_id() {
 fn each_failure_is_listed_once_and_the_gravest_first() {
     let failed = |name| Check::of(name, Verdict::Invalid, "failed");
     let at = |time, log| Finding { time: Some(Nanos(time)), ..crash(log) };
+
     let mut crashes = failed(CheckName::Crashes);
     crashes.set_findings([at(5, "gap 1"), at(3, "torn"), at(2, "gap 22")]);
     let mut states = failed(CheckName::States);
     states.set_findings([at(1, "torn")]);
+
     let mut answers = failed(CheckName::Linearizable);
     answers.set_findings(
         [Rule::Diverged, Rule::LostWrite].map(Reason::Broken).map(Finding::of_reason),
     );
     let mut stall = failed(CheckName::Recovery);
     stall.set_findings([Finding::of_reason(Reason::NotServed)]);
+
     // A limit of the harness has excused this check.
     let mut excused = failed(CheckName::Programs);
     excused.set_findings([at(1, "no space")]);
     excused.withdraw(Doubt::suspicious("the disk was full", ""));
+
     let checks = vec![stall, excused, crashes, states, answers];
     let document = VerdictDocument::of("run", checks);
 
@@ -140,6 +145,7 @@ fn each_failure_is_listed_once_and_the_gravest_first() {
 
     let json = serde_json::json!(document);
     assert_eq!(json["failures"][2]["id"], listed[2].id());
+    // The later of the two gaps is kept as a recurrence.
     assert_eq!(json["failures"][2]["recurrences"][0]["time"], 5);
     let loaded = VerdictDocument::deserialize(&json).unwrap();
     assert_eq!(loaded.failures, document.failures);

@@ -253,6 +253,7 @@ mod tests {
             (Format::Jsonl, r#"{"history":1,"workload":"kv","initial":1}"#),
             (Format::Txt, "0\t:invoke\t:write\t1\n"),
         ] {
+            // Only 9 bytes have been read so far, and they end within the first line.
             let (beginning, rest) = text.as_bytes().split_at(9);
             let mut input = Input { beginning: beginning.to_vec(), rest: Box::new(rest) };
             assert_eq!(

@@ -33,6 +33,7 @@ fn failure(text: &str) -> Finding {
 #[test]
 fn a_run_fails_passes_or_does_not_test() {
     // The failures of the first run, of which the first is sought; those of the later run; what that run lacks.
+    // A run lacks the verdict of a check, its `end`, an effective `kill`, or a further fault that is a `need`.
     for (first, later, lacks, expected) in [
         // A failure that recurs counts, whatever the run lacks.
         ("stale-read", "stale-read", "coverage recovery", Failed),
@@ -99,6 +100,8 @@ fn a_run_fails_passes_or_does_not_test() {
 
 #[test]
 fn only_a_failure_of_the_old_code_is_known_to_be_another() {
+    // The first failure of `first` is sought, and `known` is that of another run of the old code.
+    // `expected` says whether `later` may be the sought failure in another form.
     for (first, known, later, expected, why) in [
         ("crash:a", "", "crash:b", true, "the message may have changed"),
         ("crash:a", "", "lost-write", true, "the error may be ignored"),

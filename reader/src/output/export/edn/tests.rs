@@ -195,26 +195,32 @@ fn every_workload_keeps_its_verdict() {
     }
 }
 
-/// Each session reads what the second transaction of the other wrote, or could have.
 #[test]
 fn sessions_without_times_stay_concurrent() {
+    // Each access is `(key,value,session,transaction)`. Session 0 reads in its second transaction what session 1 writes
+    // in its last. The format has no times, so that is legal.
     let text =
         "w(1,1,0,1)\nr(2,2,0,2)\nw(3,1,0,3)\nw(4,1,1,4)\nw(5,1,1,5)\nw(6,1,1,6)\nw(2,2,1,7)\n";
     let original = read_again(text, false);
     let EdnExport { text, warnings } = edn(&original, None).expect("an export");
     assert_eq!(verdict(read_again(&text, false)), Verdict::Valid);
     assert!(warnings[0].contains("a real-time order that was not observed"), "{warnings:?}");
+
+    // If the order of the exported lines counts, the read comes before the write.
     let by_line = text.replace(":by-time true", ":by-time false");
     assert_eq!(verdict(read_again(&by_line, false)), Verdict::Invalid);
 }
 
 #[test]
 fn what_the_original_left_open_stays_open() {
+    // 2 overtakes 1, but the file does not state that the queue keeps its order.
     let text = "0\t:invoke\t:enqueue\t1\n0\t:ok\t:enqueue\t1\n0\t:invoke\t:enqueue\t2\n0\t:ok\t:enqueue\t2\n\
                 0\t:invoke\t:dequeue\tnil\n0\t:ok\t:dequeue\t2\n";
     let export = edn(&read_again(text, false), None).expect("an export");
     assert_eq!(verdict(read_again(&export.text, false)), Verdict::Unknown);
     assert_eq!(export.warnings, [""; 0]);
+
+    // No operation appends 1 or 2, but a file without invocations may be an excerpt.
     let excerpt = "{:process 0, :type :ok, :f :txn, :value [[:r :x [1 2]] [:append :x 3]]}\n";
     let export = edn(&read_again(excerpt, false), None).expect("an export");
     assert_eq!(verdict(read_again(&export.text, false)), Verdict::Unknown);
@@ -223,9 +229,11 @@ fn what_the_original_left_open_stays_open() {
 #[test]
 fn knossos_gets_the_initial_value_and_the_argument_of_each_write() {
     let row = ("register", r#","initial":0"#, "write a 1 null; read b null 0");
+    // Only the key `a` is exported.
     let export = edn(&history(row, None, |at| at + 1, 0), Some("a")).expect("an export");
 
     let lines: Vec<&str> = export.text.lines().collect();
+    // The first two lines are an added write of the initial 0. The real write shows its argument 1, not its answer.
     let write = ":type :ok, :process 1, :f :write, :value 0, :key \"a\", :initial? true}";
     assert!(lines[1].ends_with(write), "{lines:?}");
     assert!(lines[3].contains(":type :ok, :process 0, :f :write, :value 1,"), "{lines:?}");

@@ -184,6 +184,7 @@ mod tests {
     use history::Nanos;
     use serde_json::Value;
 
+    /// Returns a read, with times in microseconds. Without an `end`, its client gives up 5 µs after the `start`.
     fn operation(index: u64, process: u64, start: u64, end: Option<u64>) -> Operation {
         Operation {
             index,
@@ -252,6 +253,7 @@ mod tests {
 
     #[test]
     fn a_sample_keeps_proofs_and_outliers_and_is_even() {
+        // Four clients take turns. 99 operations are slow, and one in a thousand has an unknown outcome.
         let end = |n| match n {
             20_001..20_100 => Some(10 * n + 900),
             _ if n % 1_000 == 7 => None,
@@ -259,13 +261,20 @@ mod tests {
         };
         let all: Vec<Operation> =
             (0..44_000).map(|n| operation(2 * n, n % 4, 10 * n, end(n))).collect();
+
+        // The proofs have the operations 31 and 43,999. The sample fills all 12,000 rows, and each row has a weight:
+        // the number of operations that it stands for.
         let chosen = choose(&all, &BTreeSet::from([2 * 31, 2 * 43_999]), Clock::default());
         assert_eq!((chosen.len(), chosen.values().sum()), (12_000, all.len()));
+
+        // The proofs, their neighbours, the slow operations and the rare outcomes are all drawn.
         let certain =
             (0..500).chain([43_999]).chain(20_001..20_100).chain((7..44_000).step_by(1_000));
         for place in certain {
             assert_eq!(chosen.get(&place), Some(&1), "{place}");
         }
+
+        // Each client has 2,000 of these 8,000 operations. Its weights must add up to that, within 10%.
         for client in 0..4 {
             let own = chosen.range(8_000..16_000).filter(|(place, _)| *place % 4 == client);
             let estimate: usize = own.map(|(_, weight)| weight).sum();

@@ -89,6 +89,7 @@ mod tests {
 
     #[test]
     fn the_planned_rate_is_shown_only_if_it_was_missed() {
+        // The measured rate comes first, and then the planned one. They may differ by 5%.
         assert_eq!(rate(260.2, 500), "260 operations/s (planned: 500)");
         assert_eq!(rate(493.0, 500), "493 operations/s", "random start times explain the rest");
         assert_eq!(rate(0.4, 1), "0.4 operations/s (planned: 1)", "rounding would give 0");

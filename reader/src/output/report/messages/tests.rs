@@ -21,6 +21,8 @@ fn describe(bytes: &[u8]) -> Content {
 }
 
 /// Cuts the first 20 s, in which a partition holds the link from n1 to n2 from 100 to 200. The proof's value is 69.
+///
+/// Each step is (time, what happened, receiver, text). Each gap in the records is (node, from, to), in nanoseconds.
 fn window(steps: &[(u64, Step, u16, &str)], gaps: &[(u16, u64, u64)]) -> (Window, Vec<Message>) {
     let mut records = Records::default();
     for &(time, step, to, text) in steps {
@@ -77,6 +79,7 @@ fn messages_get_only_the_fates_that_were_observed() {
         (Delivered, 201, true, false),
         (Dropped, 140, true, false),
         // Two equal messages had one delivery, which may belong to either.
+        // The first counts as missing at 500 ms, where the records of n2 break off.
         (Missing, 500, false, true),
         (Delivered, 311, false, true),
         // The receiver has no records of that time.
@@ -109,6 +112,7 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
 
 #[test]
 fn messages_cannot_close_the_element_of_their_data() {
+    // `##[` would start a workflow command of GitHub if the page were printed.
     let (window, messages) = window(&[(1, Step::Sent, 2, "</script>##[x]")], &[]);
     let page = super::diagram(&window, &messages).into_string();
     assert!(page.contains(r"\u003c/script>\u0023\u0023[x]"), "{page}");

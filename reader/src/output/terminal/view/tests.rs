@@ -68,6 +68,7 @@ fn every_frame_fits_its_window() {
         for (columns, rows) in (1..=100).flat_map(|columns| [1, 3, 24].map(|rows| (columns, rows)))
         {
             let lines = frame(&troubled(count), columns, rows, colour);
+            // The progress, the faults and the clients take one line each, and the nodes at most three.
             assert!((1..=rows.min(6)).contains(&lines.len()), "{rows} rows: {lines:#?}");
             assert!(lines.iter().all(|line| wrap::width(line) < columns), "{columns}: {lines:#?}");
         }
@@ -77,6 +78,7 @@ fn every_frame_fits_its_window() {
 #[test]
 fn rates_are_those_of_the_last_second() {
     let mut screen = ClusterScreen::default();
+    // `ok` and `info` are totals since the start.
     for (ms, ok, info, expected, why) in [
         (0, 900, 0, "…", "one sample has no rate"),
         (500, 1000, 0, "200 ok/s   0 failed/s   0 unknown/s", "100 in half a second"),

@@ -228,6 +228,7 @@ fn failures_in(workload: &str, script: &str) -> Vec<Finding> {
 
 #[test]
 fn a_missed_change_has_the_kind_that_later_answers_show() {
+    // These two scripts prove a stale read on another key: the node misses 7, and then shows it.
     let stale = "n1 write@x 7; n2 read@x null; n2 read@x 7";
     let stale_elsewhere = "n1 write@x 7; n3 read@x null; n3 read@x 7";
     let (missed, both) = ("missed-write", "missed-write stale-read");
@@ -274,6 +275,7 @@ fn a_missed_change_has_the_kind_that_later_answers_show() {
 
 #[test]
 fn a_single_miss_at_the_end_is_neither_a_loss_nor_a_stale_read() {
+    // The stale read is that of x. On the other key, n2 misses 1 in its only final read, so it may lag or have lost it.
     let script = "n1 write@x 7; n2 read@x null; n2 read@x 7; n1 write 1; {n1 read 1; n2 read null}";
     assert_eq!(kinds_of_script(script), "missed-write stale-read");
 }
@@ -311,8 +313,10 @@ fn a_deletion_is_lost_only_if_the_key_stays() {
 
 #[test]
 fn a_failure_of_a_counter_explains_only_the_sums_that_it_can_cause() {
+    // Each of these two scripts proves a failure on another key.
     let twice = "n1 add@x 2; n1 read@x 4";
     let lost = "n1 add@x 2; {n1 read@x 0}";
+    // After this script, only the sums 2 and 8 are right.
     let open = "n1 add 2; n1 add 6?";
     for (script, expected, why) in [
         (format!("{open}; n1 read 4"), "illegal-order|applied-twice", "no failure is decided"),
@@ -358,6 +362,7 @@ fn a_failure_of_a_counter_explains_only_the_sums_that_it_can_cause() {
 
 #[test]
 fn a_loss_hides_no_invented_value() {
+    // 1 is still missing at the end, and no client has written 9.
     for (workload, script) in [
         ("kv", "n1 write 1; n1 read null; n1 read 9; {n1 read null}"),
         ("set", "n1 add 1; n1 read []; n1 read [9]; {n1 read []}"),
@@ -370,12 +375,14 @@ fn a_loss_hides_no_invented_value() {
         "without an inquiry, the missing 1 is not proven lost"
     );
 
+    // 1 is lost, and no set can hold 2 twice.
     let repeated = "n1 add 1; n1 add 2; n1 read [2]; n1 read [2,2]; {n1 read [2]}";
     assert_eq!(kinds_in("set", repeated), "impossible-answer lost-write");
 }
 
 #[test]
 fn a_loss_of_a_linearizable_queue_explains_only_answers_that_lack_a_lost_item() {
+    // Every script ends with this proven loss in another queue.
     let lost = "n1 enqueue@x 1; n1 drain@x []";
     for (rest, expected, why) in [
         ("n1 enqueue 1; n1 dequeue null", "message-lost", "1 never came out"),

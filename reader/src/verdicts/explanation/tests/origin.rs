@@ -9,6 +9,7 @@ use records::{Observation, Observed};
 use serde_json::json;
 
 /// Names the faults of a write through n1 from 10 to 15 ms, and of a wrong read through n2 from 20 to 25 ms.
+/// n1 becomes ready at 0, 3 and 30 ms.
 fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
     let document = judged("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
     let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
@@ -25,11 +26,13 @@ fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
 
 #[test]
 fn the_faults_that_can_be_the_cause_are_named_or_else_their_absence() {
+    // `kill(2, 18, 19)` hits n2 from 18 to 19 ms. The failure is at 25 ms.
     let idle =
         Injection { fault: "slow".to_owned(), ineffective: Some(String::new()), ..kill(2, 18, 19) };
     let never_back = Injection { end: None, ineffective: Some(String::new()), ..kill(1, 16, 0) };
 
     for (faults, text) in [
+        // The other faults ended before the write, had no effect, or follow the failure.
         (
             vec![kill(2, 1, 2), partition(12), idle, kill(2, 26, 27)],
             "n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
@@ -76,9 +79,12 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
         "in_effect": 16_000_000, "healed": null, "evidence": {"files": files}, "effective": true, "reason": ""});
     let receipts = [serde_json::from_value(receipt).unwrap()];
     let mut origin = origin(&injections(&receipts, &[]), &receipts);
+
     let kind =
         |name, node| faults::NodeKind::new(name, vec![NodeId(node)], faults::Budget::majority(1));
     origin.name_kinds([kind("filer", 2), kind("volume", 3)].iter());
+
+    // The failure showed at n2. n3 has no part in it, so its kind is not named.
     let origin = json!(origin);
     assert_eq!(origin["kind"], "filer (n2)");
     assert!(
@@ -127,6 +133,7 @@ fn a_fault_is_told_as_far_as_it_had_come() {
 #[test]
 fn a_full_list_of_files_gives_only_a_lower_bound() {
     let mut receipts = [receipt("power-loss", "n2", 16, 17)];
+    // A receipt lists at most 20 files of a node, and the explanation names two of them.
     receipts[0].evidence = json!({"files": {"n2": vec!["db"; 20]}});
     let origin = origin(&injections(&receipts, &[]), &receipts);
     assert!(json!(origin)["fault"].to_string().contains("and at least 18 more"), "{origin:?}");

@@ -90,6 +90,8 @@ fn judged_alone(input: &CheckInput, document: &VerdictDocument) -> VerdictDocume
 
 #[test]
 fn a_proof_starts_from_the_last_confirmed_state_also_when_checked_alone() {
+    // Each history ends with a stale read of 1. The drawing marks it with ✗, and leaves out the changes that the proof
+    // does not need.
     for (operations, expected) in [
         (
             "1-2 write 1; 3-4 write 2; 5-6 cas [2,3]; 7-8 delete null; 9-10 read null; 11-12 read 1",

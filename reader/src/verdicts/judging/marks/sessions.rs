@@ -33,6 +33,7 @@ mod tests {
 
     #[test]
     fn a_process_keeps_only_the_operations_of_its_own_node() {
+        // Process 4 asks n2 five times, and these nodes answer.
         let nodes = ["n2", "n1", "n2", "n3", "n1"].into_iter();
         let events = nodes.flat_map(|node| [("invoke", "n2"), ("ok", node)]).enumerate();
         let events = events.map(|(at, (kind, node))| {
@@ -42,7 +43,10 @@ mod tests {
         });
         let events: Vec<Event> = events.collect();
         let mut history = History::from_events(Header::new("append"), events, Order::Time).unwrap();
+
         separate(&mut history);
+
+        // The answers of n1 move to the new process 5, and that of n3 to process 6.
         let processes: Vec<String> =
             history.operations.iter().map(|operation| operation.process.to_string()).collect();
         assert_eq!(processes, ["c4", "c5", "c4", "c6", "c5"]);

@@ -8,6 +8,7 @@ use history::Operation;
 use serde_json::{Value, json};
 
 /// Asserts the drawn rows and the sentences of a proof, and that its file is invalid on its own.
+/// In the sentences, `c0` is the client of the first operation, `c1` that of the second, and so on.
 #[track_caller]
 fn assert_proof(workload: &str, operations: &'static str, expected_rows: &str, sentences: &str) {
     let (input, document) = judged(&history(workload, &calls(operations)));
@@ -30,6 +31,7 @@ fn a_counter_is_summed_up_from_its_last_read() {
 
 #[test]
 fn an_add_in_doubt_counts_again_unless_the_read_must_have_counted_it() {
+    // Only the add of 5 explains the first read, so it cannot count again.
     assert_proof(
         "counter",
         "1-2? add 5; 3-4? add 1; 5-6 read 5; 7-8 read 10",
@@ -55,6 +57,7 @@ fn an_add_in_doubt_counts_again_unless_the_read_must_have_counted_it() {
 
 #[test]
 fn a_sum_blames_no_single_add() {
+    // Of the two failed adds, only c2's is named, because c3's never had a connection.
     assert_proof(
         "counter",
         "1-2 add 7; 3-4 read 7; 5-6 add 3 busy; 7-8 add 3 no-connection; 9-10 add 3; 11-12 read 13",
