@@ -80,6 +80,7 @@ mod tests {
 
     #[test]
     fn a_node_is_cut_off_if_it_reaches_no_majority() {
+        // The columns: the number of nodes, the held links as (from, to), and the nodes that are cut off.
         for (count, held, expected, why) in [
             (1, &[][..], &[][..], "a single node is a majority"),
             (3, &[(1, 2), (1, 3)], &[1], "one direction is enough; the others have each other"),

@@ -241,6 +241,7 @@ mod tests {
         // The write of key `kN` is invoked at time 2N, and completes at time 2N + 1.
         let text = String::from_iter((0..99).map(line));
         let mut past = Past::new(Some(Properties::DEFAULT));
+        // The chunks end inside lines, as a file does that is still being written.
         text.as_bytes().chunks(50).for_each(|mut part| past.follow(&mut part).unwrap());
 
         let at = |time| {
@@ -252,6 +253,7 @@ mod tests {
         // Only the events up to the time of the state are known.
         assert_eq!(Vec::from_iter(at(2).events.iter().map(|event| event.index)), [0, 1, 2]);
 
+        // At time 61, the write of `k30` has just completed.
         let keys = Vec::from_iter(at(61).reads.into_iter().filter_map(|read| read.key));
         assert_eq!(
             keys[..RECENT_KEYS],
@@ -276,6 +278,7 @@ mod tests {
         ] {
             let mut past = Past::new(None);
 
+            // Adds an event of a fault of n2 at `time`. Returns whether the state of n2 at the time `state` counts.
             let mut after = |time: u64, phase: &str, state| {
                 let event = json!({"index": time, "time": time, "process": "nemesis",
                     "type": "info", "f": class, "value": {"phase": phase, "nodes": ["n2"]}});

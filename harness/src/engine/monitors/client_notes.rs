@@ -245,6 +245,7 @@ mod tests {
     async fn a_client_that_gives_up_ends_the_run_with_the_first_cause() {
         let folder = tempfile::tempdir().unwrap();
         let notes = notes(folder.path(), 3);
+        // Giving up ends the run even after an answer.
         notes.answered();
         notes.give_up("first");
         notes.give_up("second");
@@ -319,8 +320,10 @@ mod tests {
         assert_eq!(failure.details, ["Traceback:", "NameError"]);
         assert_eq!(failure.exit, Exit::Error);
 
+        // With many clients, the total limit is reached before each has failed twice.
         assert_eq!(findings_until_conclusive(1000, false).0, CONCLUSIVE_ERRORS);
 
+        // Late answers take three findings for each of the 100 clients, and have no total limit.
         let (number, failure) = findings_until_conclusive(100, true);
         assert_eq!(number, 300, "what is late may be somebody else's fault");
         assert!(failure.hints[0].contains("flush=True"), "{failure:?}");

@@ -176,9 +176,11 @@ mod tests {
             let samples = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
             samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(100_000.0)).count()
         };
+
         // Lets the probe begin its first sleep.
         tokio::task::yield_now().await;
         for stalls in 1..=2 {
+            // To the probe, a jump of the clock is a stall. It is just above the 100 s that `long_samples` looks for.
             tokio::time::advance(Duration::from_secs(101)).await;
             tokio::time::sleep(INTERVAL * 3).await;
             assert_eq!(long_samples(), stalls);

@@ -91,8 +91,11 @@ mod tests {
 
     #[test]
     fn clients_see_a_failover_when_writes_resume_on_another_node() {
+        // A fault hits n1 at time 0, and no probe names a leader.
         let watch = TakeoverWatch::new(NODES[0], ms(0), Vec::new());
         let mut service = Service::default();
+
+        // The flag says whether an operation is a write. The one at 20 ms falls within `INJECTION_TIME`.
         service.add(Some(NODES[1]), true, Kind::Ok, ms(20));
         service.add(Some(NODES[0]), true, Kind::Ok, ms(400));
         service.add(Some(NODES[2]), false, Kind::Ok, ms(400));
@@ -109,23 +112,27 @@ mod tests {
             "the other nodes served at once"
         );
 
+        // If the write is first seen after more than `SHORTEST_OUTAGE`, the time until then counts as a takeover.
         let late = Takeover::After(Duration::from_secs(3));
         assert_eq!(watch.outcome(ms(3000), &[], &service), Some(late));
     }
 
     #[test]
     fn the_other_leaders_of_a_sharded_system_are_no_successors() {
+        // n1 and n2 both lead when the fault hits n1.
         let watch = TakeoverWatch::new(NODES[0], ms(0), NODES[..2].to_vec());
         let mut service = Service::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(200));
         assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None, "n2 was a leader before");
 
+        // Now n3 leads too, which it did not before.
         let took = Takeover::After(Duration::from_millis(400));
         assert_eq!(watch.outcome(ms(400), &NODES, &service), Some(took));
     }
 
     #[test]
     fn every_node_must_serve_again_unless_some_only_refuse() {
+        // Returns how many nodes must serve again, if readers ask the nodes `pinned` and the first `serving` served.
         let awaited = |pinned: &[NodeId], serving: usize| {
             let clients = Vec::from_iter(pinned.iter().copied().map(ClientRole::Reader));
             let serves = |node| NODES[..serving].contains(&node);

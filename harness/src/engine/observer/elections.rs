@@ -50,6 +50,7 @@ mod tests {
             elections.add(NodeId(node), &NodeStatus::of(role, term), has_voted).is_some()
         };
 
+        // Each answer has a node, its role, its term, and whether it has voted in that term.
         assert!(!is_violation(2, Role::Candidate, 5, true));
         assert!(!is_violation(1, Role::Leader, 5, true), "the first leader of the term");
         assert!(!is_violation(2, Role::Follower, 5, false), "its vote may not have been stored");

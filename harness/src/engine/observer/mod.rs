@@ -541,6 +541,8 @@ mod tests {
         let view = ClusterView::new();
         view.update(NodeId(1), Some(&NodeStatus::of(Role::Leader, 3)));
         assert_eq!((view.leader_changes(), view.period()), (0, PERIOD));
+
+        // Watching shortens the period, until nobody has watched for `WATCH_DURATION`.
         assert_eq!((view.watch_leader_changes(), view.period()), (0, PERIOD_WATCHED));
         tokio::time::advance(WATCH_DURATION).await;
         assert_eq!(view.period(), PERIOD);
@@ -552,6 +554,8 @@ mod tests {
             let view = ClusterView::new();
             let status = NodeStatus::of(Role::Leader, 3);
             view.update(NodeId(1), Some(&status));
+            // The pause begins with the usual `PERIOD`. Meanwhile, nothing changes, or a fault begins to watch, or the
+            // leader falls silent. The pause must end after the period that applies then.
             tokio::join!(view.await_turn(view.started), async {
                 tokio::time::sleep(PERIOD_WATCHED / 2).await;
                 view.update(NodeId(1), (period != PERIOD_LEADERLESS).then_some(&status));
@@ -568,6 +572,8 @@ mod tests {
         let view = ClusterView::new();
         view.update(NodeId(1), Some(&NodeStatus::of(Role::Follower, 3)));
         assert_eq!(view.period(), PERIOD_LEADERLESS);
+
+        // The role `running` shows that the system has no leaders, so none is awaited.
         view.update(NodeId(2), Some(&NodeStatus::running()));
         assert_eq!((view.period(), view.leader()), (PERIOD, None));
     }

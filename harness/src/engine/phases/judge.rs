@@ -260,6 +260,7 @@ mod tests {
         let found = outcome(Err(failed()), judged(Verdict::Invalid), false).unwrap();
         assert_eq!(found.exit, Exit::Invalid, "a violation counts although the run has failed");
 
+        // Neither another verdict nor an interruption, which is the last argument, hides the failure.
         for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
             let failure = outcome(Err(failed()), judged(verdict), true).unwrap_err();
             assert_eq!(failure, failed());
@@ -281,6 +282,7 @@ mod tests {
             }
         }
 
+        // `--fail-fast` has ended the work, but only the final check decides the verdict.
         let violated = outcome(Ok(EndReason::Violated), judged(Verdict::Unknown), false);
         assert_eq!(violated.unwrap().exit, Exit::Unknown);
     }

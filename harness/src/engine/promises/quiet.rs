@@ -144,6 +144,7 @@ mod tests {
             (*flag.borrow(), ticket.exists(), periods.have_faults_resumed())
         };
 
+        // Execution 7 asks for 5 s of quiet. A step takes a second, and whether a fault is in effect then.
         std::fs::write(&ticket, "").unwrap();
         periods.request(ticket.clone(), Duration::from_secs(5), Some(7));
         assert_eq!(

@@ -169,6 +169,8 @@ mod tests {
 
     #[test]
     fn a_cut_leaves_no_part_of_a_secret() {
+        // With the opening quote and the space, the secret begins 10 characters before the cut. It must be masked
+        // first, so that the cut falls into the mask.
         let details = format!("{} k7-Qx91-canary", "x".repeat(TEXT_LIMIT - 12));
         let fields =
             format!(r#""assert_type": "always", "condition": false, "details": "{details}""#);
@@ -177,6 +179,7 @@ mod tests {
 
     #[test]
     fn details_and_location_are_kept() {
+        // The bare `NaN` is not JSON, and is repaired into a string. The `NaN` inside the key must stay as it is.
         let found = assertion(
             r#""assert_type": "always", "condition": false, "details": {"a\"NaN": NaN},
                "location": {"file": "a.py", "begin_line": 4}"#,

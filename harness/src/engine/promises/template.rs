@@ -163,6 +163,8 @@ mod tests {
     use records::values::seed::Seed;
     use std::collections::BTreeSet;
 
+    /// Returns the names of the programs that `seed` chooses. In `listing`, each path follows an `x` if the file is
+    /// executable, or else a `-`.
     fn chosen(listing: &str, seed: u64) -> Result<String, String> {
         let files = files_in_listing(None, &listing.replace(' ', "\n"));
         let programs = choose(files, &mut Seed(seed).stream("test"))?;
@@ -199,6 +201,7 @@ mod tests {
 
     #[test]
     fn a_template_that_would_test_nothing_is_refused() {
+        // Neither file is a driver, so the error lists the prefixes of drivers.
         assert!(chosen("x/a/first_1 x/a/load.py", 1).unwrap_err().contains("parallel_driver_"));
         let error = chosen("x/a/anytime_a -/a/finally_f", 1).unwrap_err();
         assert!(error.starts_with("/a/finally_f is not executable"), "{error}");

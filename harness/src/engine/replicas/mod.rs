@@ -345,6 +345,7 @@ mod tests {
         }
     }
 
+    /// Observes the nodes `ids`. n1 and n2 hold "1" at index 5, n3 holds `value`, and n4 is down.
     async fn observed(value: &'static str, ids: &[u16]) -> Vec<Observed> {
         let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value });
         observe(
@@ -373,6 +374,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_values_of_keys_that_differ_are_recorded() {
+        // The key "a" is the same on both nodes, and "b" has each node's value.
         for observation in observed("2", &[1, 3]).await {
             let Observed::Replica { node, differing, .. } = observation else {
                 panic!("{observation:?}")
@@ -388,6 +390,8 @@ mod tests {
         let observed =
             observe(&nodes, &[NodeId(1), NodeId(3)], Some(|waited: Duration| waited >= PAUSE * 2))
                 .await;
+
+        // n3 answers with the indexes 0, 1 and, after two pauses, 2. The first two observations are the nodes' states.
         assert_eq!(observed[2..], [Observed::Behind { node: NodeId(3), index: 2, target: 5 }]);
     }
 
@@ -400,9 +404,13 @@ mod tests {
         let late = || Err("no answer in 1.5 s".to_owned());
         let judged =
             |answers: [DigestAnswer; 3]| compared(&(1..).map(NodeId).zip(answers).collect());
+
         let equal = judged([state("1"), late(), state("1")]);
         assert_eq!(equal, [Observed::EqualReplicas { index: 7, nodes: 2 }]);
+
+        // One answer has nothing to be compared with.
         assert_eq!(judged([state("1"), late(), late()]), []);
+
         let different = judged([state("1"), state("2"), late()]);
         let is_state = |observed: &Observed| matches!(observed, Observed::Replica { index: 7, .. });
         assert!(different.len() == 2 && different.iter().all(is_state), "{different:?}");

@@ -19,8 +19,12 @@ fn only_an_outage_after_writes_of_the_work_tests_durability() {
     let outage = |at: u32| {
         format!("[[entry]]\nat = '{at}s'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n")
     };
+
+    // Before the first outage, every write of the work is refused, so there is nothing to lose.
     let early = read_only_at_first().schedule(&outage(1)).run("--time 9s").expect(Exit::Unknown);
     assert_eq!(early.published("coverage")["durability"], "untested");
+
+    // The outage at 6 s follows the writes that have succeeded since the first heal.
     let late = read_only_at_first()
         .schedule(&(outage(1) + &outage(6)))
         .run("--time 9s")
@@ -59,6 +63,7 @@ fn a_model_that_allows_lost_writes_tests_no_durability() {
 
 #[test]
 fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
+    // For 2 s after the restart, only writes succeed. They overwrite the key in use before it can be read.
     let system = Simulation::of_file("durable = true").replying(|call| {
         let is_write = matches!(call.operation, KvOperation::Write { .. });
         let is_blind = call.heals == 1 && call.since_heal.as_secs() < 2;
@@ -72,9 +77,12 @@ fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
 #[test]
 fn a_run_of_all_goes_on_until_every_class_is_tested_unless_its_time_is_fixed() {
     let system = || Simulation::default().restarting_in(Duration::from_secs(2));
+
+    // A restart alone takes longer than the 1 s of the run.
     let fixed = system().run("--faults all --time 1s");
     let counts = &fixed.published("coverage")["classes"];
     assert!(counts["tested"].as_u64() < counts["available"].as_u64(), "{counts}");
+
     let extended = system().run("--faults all --min-time 1s").expect(Exit::Valid);
     assert_eq!(extended.published("coverage")["classes"]["tested"], counts["available"]);
 }

@@ -115,10 +115,13 @@ fn damage_never_hides_a_stall() {
 #[test]
 fn damage_never_loses_an_excuse() {
     let run = store().losing_writes().run(FLAGS).expect(Exit::Invalid);
+
+    // This record of a full disk excuses the lost writes: the verdict becomes unknown. Damage must not make it invalid.
     let full_disk = r#"{"disks":1,"limitations":[{"node":"n2","limitation":"no-space","time":7}]}"#;
     fs::write(run.folder.disks(), full_disk).unwrap();
     let excused = judging::judge_folder(&run.folder, &CheckOptions::default()).unwrap();
     judging::save(&run.folder, &excused.recorded, &excused.document).unwrap();
+
     damage_each_file(&run.folder, Verdict::Unknown);
 }
 
@@ -136,6 +139,7 @@ fn a_damaged_line_is_named_and_a_tail_of_zeros_costs_nothing() {
     let run = store().run(FLAGS).expect(Exit::Valid);
     let whole = fs::read_to_string(run.folder.cluster()).unwrap();
 
+    // Extend the file with zeros to 3 GiB.
     let file = fs::File::options().write(true).open(run.folder.cluster()).unwrap();
     file.set_len(3 << 30).unwrap();
     let output = judging::judge_folder(&run.folder, &CheckOptions::default()).unwrap();
@@ -188,6 +192,7 @@ fn a_damaged_line_withdraws_an_assertion_that_held_but_not_one_that_broke() {
     for (holds, expected) in [(true, Verdict::Unknown), (false, Verdict::Invalid)] {
         let line = serde_json::json!({"time": 1, "source": "n1", "event": "assertion", "id": "a",
             "message": "the sum is 100", "kind": "always", "holds": holds});
+        // `x` is the damaged line. It may have said that the assertion broke, but cannot undo that it did.
         fs::write(run.folder.assertions(), format!("{{\"assertions\":1}}\nx\n{line}\n")).unwrap();
         assert_eq!(judge(&run.folder).0, expected, "holds: {holds}");
     }

@@ -147,6 +147,7 @@ async fn one_key_that_no_node_serves_is_read_for_the_whole_patience() {
         let start = tokio::time::Instant::now();
         let keys = ["a", "b"].map(|key| Invocation::on_key("read", key, Value::Null)).into();
         final_reads::final_reads(&context, &nodes, keys, LIMIT, Some(LIMIT * 2)).await.unwrap();
+        // `rounds` is how often the patience, which is twice `LIMIT`, has passed in full.
         assert_eq!(start.elapsed().as_secs() / (LIMIT * 2).as_secs(), rounds, "{nodes:?}");
     }
 }
@@ -222,12 +223,14 @@ async fn fail_fast_returns_at_the_first_violation_and_not_before() {
         let call = recorder.invoke(recorder.new_process(), &invocation, None).unwrap();
         recorder.complete(call, &Completion::Ok(answer), None).unwrap();
     };
+
     record("write", json!(1), json!(1));
     record("read", Value::Null, json!(1));
     let watch = fail_fast::watch(Arc::clone(&context.recorder), workload, Header::new("kv"));
     tokio::pin!(watch);
     let look = Duration::from_millis(1500);
     assert!(tokio::time::timeout(look, &mut watch).await.is_err(), "nothing is wrong yet");
+
     record("read", Value::Null, json!(7));
     let seen = tokio::time::timeout(look, &mut watch).await.expect("nobody wrote 7");
     assert!(matches!(seen, fail_fast::WatchResult::Violation), "{seen:?}");
@@ -237,6 +240,7 @@ async fn fail_fast_returns_at_the_first_violation_and_not_before() {
 async fn fail_fast_says_when_it_can_see_nothing() {
     let context = context();
     let workload = workloads::by_name("kv").unwrap();
+    // The workload `kv` has no function `push`, so its history cannot be judged.
     let strange = Invocation { f: "push", key: Some("k1".to_owned()), value: json!(1) };
     let _open = context.recorder.invoke(context.recorder.new_process(), &strange, None).unwrap();
     let watch = fail_fast::watch(Arc::clone(&context.recorder), workload, Header::new("kv"));

@@ -59,6 +59,7 @@ fn only_the_replay_of_an_overloaded_attempt_may_give_way() {
 
 #[test]
 fn a_chosen_rate_and_a_rate_that_works_are_kept() {
+    // The first system is overloaded, but the user chose its rate. The second keeps up with the default rate.
     for system in [slow_system(), Simulation::of_file("").with_default_rate()] {
         // The rate is settled before the planned time begins.
         let run = system.run(&format!("{FLAGS} --time 5s"));
@@ -71,6 +72,7 @@ fn a_chosen_rate_and_a_rate_that_works_are_kept() {
 fn the_rate_is_kept_if_writes_are_slow_without_load() {
     let system = Simulation::of_file("").replying(|call| {
         let is_read = matches!(call.operation, KvOperation::Read { .. });
+        // The first write of a run has another key. It must succeed, or the work would not begin.
         let is_of_work = call.operation.key().starts_with('k');
         if is_of_work && !is_read { Reply::Slow(Duration::from_secs(9)) } else { Reply::Serve }
     });

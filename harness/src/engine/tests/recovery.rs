@@ -12,6 +12,7 @@ use workloads::{KvAnswer, KvOperation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const N3: NodeId = NodeId(3);
+/// Two brief faults of n2, with a calm period from 2 s to 25 s between them.
 const TWO_FAULTS: &str = "[[entry]]\nat = '1s'\nfault = 'kill'\ntarget = 'n2'\nfor = '1s'\n\
     [[entry]]\nat = '25s'\nfault = 'pause'\ntarget = 'n2'\nfor = '1s'\n";
 
@@ -31,6 +32,7 @@ fn has_gone_on(run: &SimulatedRun) -> bool {
 
 #[test]
 fn a_limit_that_is_missed_between_two_faults_is_a_violation() {
+    // An outage of 8 s is within the claimed 10 s, and one of 15 s is not. Both end before the second fault.
     late_node(SECOND * 8).schedule(TWO_FAULTS).run("--time 28s").expect(Exit::Valid);
 
     let run = late_node(SECOND * 15).schedule(TWO_FAULTS).run("--time 28s").expect(Exit::Invalid);
@@ -93,6 +95,7 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
 
 #[test]
 fn without_flags_a_run_goes_on_only_if_it_must() {
+    // The work lasts for 30 s by default.
     let run = Simulation::default().run("").expect(Exit::Valid);
     assert!(!has_gone_on(&run) && run.verdict().seconds.work < 31.5);
 
@@ -121,6 +124,7 @@ fn a_run_does_not_go_on_beyond_its_bound() {
 
 #[test]
 fn a_stalled_cluster_ends_its_run_after_twice_its_limit() {
+    // The cluster never serves after its first heal. Without a claim, the limit is 30 s, and missing it proves nothing.
     for (keys, limit, exit) in
         [("", 30, Exit::Unknown), ("recovery_limit = '10s'", 10, Exit::Invalid)]
     {
@@ -128,6 +132,7 @@ fn a_stalled_cluster_ends_its_run_after_twice_its_limit() {
             .replying(|call| if call.heals > 0 { Reply::Refuse("stuck") } else { Reply::Serve });
         let run = stuck.run("--faults pause --time 10m --rate 10").expect(exit);
         assert_eq!(run.check("recovery").code(), Some("not-served"));
+        // The 20 s are slack for the time before the stall, and for the last phases.
         assert!((2 * limit..2 * limit + 20).contains(&run.took.as_secs()), "{:?}", run.took);
     }
 }
@@ -166,6 +171,8 @@ fn a_function_that_fails_on_one_node_is_tried_for_the_whole_limit() {
         });
         system.schedule(kill).run("--time 11s --rate 100")
     };
+
+    // The work ends 4 s after the heal. An outage of 8 s outlasts the work, but not the limit of 10 s.
     run(SECOND * 8).expect(Exit::Valid);
     let stuck = run(Duration::MAX).expect(Exit::Invalid);
     assert!(stuck.check("recovery").message.starts_with("no cas through n3 succeeded"));
@@ -209,12 +216,14 @@ fn has_seen_failover(run: &SimulatedRun) -> bool {
     run.published("recovery")["failover_seen"] == true
 }
 
+/// The keys of a system that claims to serve again within 5 s, and whose nodes report their roles.
 const LIMIT: &str = "recovery_limit = '5s'\nprobe = 'x'\n";
 const PARTITION: &str = "fault = 'partition'";
 
 #[test]
 fn the_others_must_serve_while_a_minority_is_away() {
     for class in ["partition", "kill", "pause"] {
+        // The leader is away from 2 s on for 9 s, which is longer than the limit of 5 s.
         let schedule = fault_of_n1(2, 9, &format!("fault = '{class}'"));
         let correct = Simulation::of_file(LIMIT).schedule(&schedule).run("--time 13s");
         assert!(has_seen_failover(&correct.expect(Exit::Valid)), "{class}");
@@ -242,6 +251,7 @@ fn in_a_silence_clients_are_replaced_and_keys_stay_bounded() {
     let keys = BTreeSet::from_iter(history.iter().filter_map(|event| event["key"].as_str()));
     assert!(keys.len() <= 4 + 1 + 3, "the first write and each node add a key: {keys:?}");
 
+    // In a silence, a failing client is replaced after each fifth of the limit, which is every second here.
     let refused =
         history.iter().filter(|event| event["key"] == "recovery-n2" && event["type"] == "fail");
     let processes = BTreeSet::from_iter(refused.map(|event| event["process"].as_u64()));
@@ -268,6 +278,8 @@ fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
     let one_way = fault_of_n1(2, 9, "fault = 'partition'\nshape = 'one-way-in'");
     let two_nodes = format!("{LIMIT}survives = 1");
     let fixed_leader = format!("{LIMIT}failover = 'none'");
+
+    // No node ever takes over. `doubt` has words of the expected doubt, or is `None` if the check must pass.
     for (keys, schedule, nodes, doubt, why) in [
         ("probe = 'x'", long(), 3, Some("no failover happened"), "there is no limit"),
         (LIMIT, fault_of_n1(2, 4, PARTITION), 3, Some("no failover happened"), "it was brief"),
@@ -289,6 +301,7 @@ fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
 
 #[test]
 fn a_majority_that_lacks_a_crashed_node_need_not_serve() {
+    // With n1 cut off and n3 crashed, n2 is alone and cannot take over.
     let run = Simulation::of_file(LIMIT)
         .at(SECOND * 3, |cluster| cluster.crash(N3, "bug"))
         .schedule(&fault_of_n1(2, 9, PARTITION))
@@ -306,6 +319,7 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
         system.run("--time 16s").expect(Exit::Invalid)
     };
 
+    // Each crash is a second and a node. n1 is the leader.
     for (system, crashes, is_noted, why) in [
         (without_failover(LIMIT), &[(4, 1)][..], true, "no node takes over"),
         (without_failover(LIMIT), &[(4, 1), (7, 2)], true, "the second crash came too late"),
@@ -324,6 +338,7 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
 
 #[test]
 fn the_others_are_asked_even_if_every_client_waits_for_the_lost_node() {
+    // The only client is pinned to the follower n3, which is cut off. The other two nodes can still serve.
     let pin_to_last_node = |plan: &mut Plan| {
         plan.clients =
             ClientCounts { pinned_readers: 0, pinned: 1, following: 0, single_attempt: 0 };
@@ -389,6 +404,7 @@ fn all_faults_keep_a_whole_minority_away_if_the_system_claims_to_survive_that() 
         }
     }
 
+    // This system claims to survive the loss of only one node, which leaves the four that it needs.
     let modest = needing_four(&format!("{LIMIT}survives = 1"));
     let run = modest.run("--faults all,-crash --nodes 5 --time 40s").expect(Exit::Valid);
     assert!(!warns(&run, "no failover"));
@@ -404,6 +420,7 @@ fn a_replay_keeps_the_minority_away_again() {
 
 #[test]
 fn a_failover_without_one_node_does_not_excuse_a_silence_without_two() {
+    // Without one of five nodes, the four others serve. Without two, they do not, but 3 s break no limit of 60 s.
     let keys = "recovery_limit = '60s'\nprobe = 'x'";
     let one = fault_of_n1(1, 2, PARTITION);
     let two = fault_of_n1(6, 3, PARTITION).replace("n1", "leader-minority");
@@ -462,6 +479,9 @@ fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
 #[test]
 fn the_limit_holds_from_the_first_successful_write() {
     let late_kill = fault_of_n1(20, 1, "fault = 'kill'");
+
+    // A stall begins `from` seconds after heal number `heals`, where 0 is the start of the run, and lasts for
+    // `seconds`. It hits `node`, or all nodes. The limit is 5 s.
     for (heals, from, seconds, node, exit, why) in [
         (0, 2, 9, None, Exit::Invalid, "before the first fault"),
         (0, 2, 9, Some(N3), Exit::Invalid, "through one node"),
@@ -484,6 +504,7 @@ fn the_limit_holds_from_the_first_successful_write() {
 #[test]
 fn a_leader_that_serves_alone_does_not_prove_a_failover() {
     for (keys, why) in [(LIMIT, "the others missed the limit"), ("probe = 'x'", "none took over")] {
+        // During the partition, the isolated leader acknowledges writes, and the majority refuses everything.
         let system = without_failover(keys).replying(|call| match call.operation {
             _ if !call.has_absent_node => Reply::Serve,
             KvOperation::Write { .. } if call.is_cut_off => Reply::Answer(KvAnswer::Done),

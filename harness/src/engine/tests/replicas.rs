@@ -20,6 +20,7 @@ fn diverging_for(time: Duration) -> Simulation {
 
 #[test]
 fn a_difference_that_would_be_repaired_before_the_end_stops_the_run() {
+    // n2 is repaired at 55 s, and the work would last for 70 s. So only a break in the work can see the difference.
     let run = diverging_for(SECOND * 35).run(FLAGS).expect(Exit::Invalid);
     let message = &run.check("replicas").message;
     assert!(message.starts_with("n2 has applied the same entries as n1 and n3"), "{message}");
@@ -38,7 +39,10 @@ fn a_node_that_stays_behind_does_not_hide_a_difference_of_the_others() {
 
 #[test]
 fn a_difference_that_ends_in_the_break_accuses_nobody() {
+    // In a break, a difference is a violation only if it lasts for 10 s.
     let run = diverging_for(SECOND * 9).run(FLAGS).expect(Exit::Valid);
+
+    // The message also counts the comparisons before the last one.
     let message = &run.check("replicas").message;
     assert!(message.ends_with("times before"), "{message}");
 }
@@ -51,6 +55,8 @@ fn a_replica_of_an_eventual_workload_may_lag_for_the_recovery_limit() {
             .at(SECOND * seconds, |cluster| cluster.set_lagging(NodeId(2), false))
             .run("--workload g-set --faults none --time 5s")
     };
+
+    // The work ends at 5 s, so n2 has until about 35 s. The run ends soon after n2 has caught up.
     let took = lagging_until(25).expect(Exit::Valid).took;
     assert!(took < SECOND * 28, "{took:?}");
     lagging_until(40).expect(Exit::Invalid);
@@ -58,6 +64,7 @@ fn a_replica_of_an_eventual_workload_may_lag_for_the_recovery_limit() {
 
 #[test]
 fn a_run_waits_for_a_node_to_rejoin_for_as_long_as_the_system_claims() {
+    // n2 is a candidate from its restart at 3 s until `seconds`. With a limit of 10 s, 12 is in time, and 99 is not.
     let outside_until = |claim: &str, seconds| {
         Simulation::of_file(&format!("probe = 'x'\n{claim}"))
             .schedule(KILL)
@@ -94,6 +101,7 @@ fn the_replicas_of_a_fixed_primary_are_all_named_if_they_stop() {
 
 #[test]
 fn a_loss_shows_although_only_one_node_serves() {
+    // Only n1 serves, and all data is lost when it restarts.
     let run = Simulation::of_file("")
         .replying(|call| if call.node.0 == 1 { Reply::Serve } else { Reply::Refuse("not-leader") })
         .schedule(&KILL.replace("n2", "n1").replace("1s", "100ms"))
@@ -114,9 +122,11 @@ fn unformed() -> Simulation {
 
 #[test]
 fn faults_begin_when_every_node_has_joined() {
+    // n2 joins at 5 s, and only then do the 6 s of work begin.
     let late = || unformed().at(SECOND * 5, |cluster| cluster.set_candidate(NodeId(2), false));
     let took = late().run("--time 6s").expect(Exit::Valid).took;
     assert!((11..14).contains(&took.as_secs()), "{took:?}");
+
     // The node drops out again shortly before its kill.
     let lost = late().at(SECOND * 6, |cluster| cluster.set_candidate(NodeId(2), true));
     let run = lost.run("--time 6s").expect(Exit::Invalid);
@@ -125,10 +135,13 @@ fn faults_begin_when_every_node_has_joined() {
 
 #[test]
 fn a_node_that_never_follows_is_no_pass_unless_it_may_be_a_spare() {
+    // A system with digests counts as having only real replicas, so n2 cannot be a spare.
     let never = "n2 was never seen to follow";
     let run = unformed().run("--time 6s").expect(Exit::Unknown);
     assert!(run.check("coverage").message.starts_with(never));
     assert!(run.judge_again().checks.contains(run.check("coverage")));
+
+    // With the user's own probe, a candidate may be a spare, but only if some other node follows.
     let own_probe = |nodes| {
         Simulation::of_file("probe = 'x'").with_candidates(nodes).run("--faults none --time 6s")
     };
@@ -146,6 +159,8 @@ fn an_index_that_never_moves_is_no_pass() {
             .at(SECOND * seconds, |cluster| cluster.set_lagging(NodeId(2), false))
             .run("--faults none --time 6s")
     };
+
+    // After its 6 s of work, the run waits for the index to move. Without a claimed limit, it waits for 30 s.
     lagging_until(25).expect(Exit::Valid);
     let run = lagging_until(99).expect(Exit::Unknown);
     assert!(run.check("coverage").message.contains("it stood still at index"));

@@ -47,6 +47,8 @@ fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
         told(&run.run(&format!("--faults none --time 6s {flags}")).expect(Exit::Invalid))
             .contains("`--consistency ")
     };
+
+    // An empty file without flags states no promise. The flag states one, and so does a built-in system.
     assert!(is_advised(Simulation::of_file(""), ""));
     assert!(!is_advised(Simulation::of_file(""), "--consistency linearizable"));
     assert!(!is_advised(Simulation::default(), ""));
@@ -54,6 +56,7 @@ fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
 
 #[test]
 fn a_fault_that_the_system_forbids_is_not_advised() {
+    // A kill would test durability, but `powers` allows only pauses.
     let run =
         Simulation::of_file("durable = true\npowers = ['pause']").run("--faults all --time 9s");
     let warnings = run.check("coverage").warnings.concat();
@@ -137,17 +140,22 @@ fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
     let message = &run.check("crashes").message;
     assert!(message.split(' ').find_map(|word| word.parse::<f64>().ok()) >= Some(4.0), "{message}");
 
+    // `start_limit` is no claim of the system, so missing it is no violation.
     let run = stuck("start_limit = '4s'").run("--time 2s").expect(Exit::Unknown);
     assert_eq!(run.check("crashes").verdict(), Verdict::Valid);
 }
 
 #[test]
 fn the_time_of_a_restart_does_not_run_while_another_fault_is_in_effect() {
+    // The restart lasts from 0.4 s to 4.4 s, which exceeds the limit of 3 s. But the fault `slow` covers all of it
+    // except for the last 0.2 s.
     let slow =
         "[[entry]]\nat = '200ms'\nfault = 'slow'\ntarget = 'n3'\nfor = '4s'\nhow.latency_ms = 5\n";
     let system = || Simulation::of_file("recovery_limit = '3s'").restarting_in(SECOND * 4);
     let run = system().schedule(&format!("{slow}{KILL}")).run("--time 5s");
     assert_eq!(run.check("crashes").message, "every exit was injected (1)");
+
+    // Without the other fault, all 4 s count.
     assert_eq!(
         system().schedule(KILL).run("--time 5s").check("crashes").verdict(),
         Verdict::Invalid
@@ -231,6 +239,7 @@ fn the_second_signal_leaves_at_once() {
 #[test]
 fn a_short_spell_of_refusals_in_the_final_reads_does_not_spoil_a_pass() {
     let flags = "--nodes 1 --faults none --time 3s";
+    // Each call has two events.
     let calls = |run: &SimulatedRun| run.lines("history.jsonl").len() / 2;
     let last = calls(&Simulation::of_file("").run(flags).expect(Exit::Valid));
 

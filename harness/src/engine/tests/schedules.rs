@@ -40,6 +40,7 @@ fn slow_to_start(schedule: &str) -> Simulation {
 #[test]
 fn the_first_round_waits_until_there_is_something_to_lose() {
     let first = &slow_to_start(&repeating("kill")).run("--time 10s").lines("faults.jsonl")[0];
+    // The time is in nanoseconds. No write succeeds in the first 3 s.
     assert!(first["injected"].as_u64() > Some(3_000_000_000), "{first}");
 }
 
@@ -63,11 +64,15 @@ fn an_entry_changes_the_load_while_it_lasts() {
     let entry = "[[entry]]\nat = '3s'\nfault = 'pause'\ntarget = 'n2'\nfor = '10ms'\n\
         how.load = { speedup = 10, mix = 'growth' }";
     let events = Simulation::default().schedule(entry).run("--time 6s").lines("history.jsonl");
+
     let writes = events.iter().filter(|event| event["type"] == "invoke" && event["f"] == "write");
     let seconds =
         Vec::from_iter(writes.map(|event| event["time"].as_u64().unwrap() / 1_000_000_000));
     let [before, during, after] =
         [1, 2, 4].map(|second| seconds.iter().filter(|invoked| **invoked == second).count());
+
+    // The usual rate is 40 operations a second, of which only some are writes. The load begins ahead of its fault, so
+    // second 2 has the raised rate.
     assert!(before < 25 && during > 60 && after < 25, "{before} {during} {after}");
 }
 

@@ -69,8 +69,10 @@ mod tests {
             ("append", None, false, true),
             ("append", None, true, false),
             ("causal", None, true, true),
+            // A model of registers says itself whether it has sessions.
             ("kv", Some("ordered-sequential"), false, true),
             ("kv", Some("read-after-write"), false, false),
+            // In other workloads, only the workload decides, even if a model is named.
             ("kafka", None, false, true),
             ("lock", Some("sequential"), true, false),
         ] {

@@ -204,6 +204,7 @@ mod tests {
         let start = Instant::now();
         let last = (0..10_000).map(|_| pace.take(start)).last().unwrap();
         let seconds = (last - start).as_secs_f64();
+        // 10,000 operations at 500 a second take 20 s.
         assert!((19.0..21.0).contains(&seconds), "{seconds}");
     }
 
@@ -225,6 +226,8 @@ mod tests {
         let pace = pace(500.0);
         let start = Instant::now();
         pace.take(start);
+
+        // No worker is free for a minute. Then one operation starts at once, and the next only after a gap.
         let late = start + Duration::from_secs(60);
         assert_eq!(pace.take(late), late);
         assert!(pace.take(late) > late, "a burst");
@@ -235,12 +238,18 @@ mod tests {
         let pace = pace(500.0);
         let start = Instant::now();
         pace.change(serde_json::from_str(r#"{"speedup":10}"#).unwrap());
+        // Takes `count` more start times, and returns the last one in seconds since `start`. The times add up.
         let seconds =
             |count: u64| ((0..count).map(|_| pace.take(start)).max().unwrap() - start).as_secs();
+
+        // The budget of 500,000 operations lasts for 100 s at 5,000 a second.
         assert!(
             (95..105).contains(&seconds(FAST_OPERATIONS)),
             "the first operations come at ten times the rate"
         );
+
+        // From then on, each operation at the usual rate earns one at the raised rate. So 50,000 take 100 s and 50,000
+        // take 10 s, which ends at about 210 s. Without the budget, they would end at 120 s.
         assert!(seconds(100_000) > 200, "later ones come at no more than the usual 500 a second");
     }
 

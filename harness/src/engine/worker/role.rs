@@ -91,6 +91,8 @@ mod tests {
                 ClientRole::Follow => "follow".to_owned(),
             })
             .collect();
+
+        // Pinned writers begin at the last node and wrap around. Readers begin at the first node.
         assert_eq!(
             names.join(", "),
             "follow, follow, pinned n3, pinned n2, pinned n1, pinned n3, \

@@ -130,11 +130,16 @@ async fn a_session_says_how_each_operation_ended() {
     let clients = Arc::new(FlakyClients::default());
     let context = context(&clients);
     let mut session = Session::open(context.clone(), None);
+
     let read = Invocation { f: "read", key: Some("k1".to_owned()), value: json!(null) };
     assert_eq!(session.perform(&read).await.unwrap(), Completion::Ok(json!(null)));
+
+    // `Flaky` refuses every delete.
     let delete = Invocation { f: "delete", ..read.clone() };
     let refused = Completion::Fail { error: "overloaded".to_owned() };
     assert_eq!(session.perform(&delete).await.unwrap(), refused);
+
+    // The third call hangs. The session then takes a new client, which answers.
     let silent = Completion::Info { error: "timeout".to_owned() };
     assert_eq!(session.perform(&read).await.unwrap(), silent);
     assert_eq!(session.perform(&read).await.unwrap(), Completion::Ok(json!(null)));
@@ -149,18 +154,24 @@ async fn a_refusal_through_a_fixed_node_proves_nothing_while_messages_are_duplic
         matches!(completion, Completion::Fail { .. })
     };
     let pinned = Some(NodeId(1));
+
+    // `Flaky` refuses every delete. A kill duplicates no messages, so the refusal stands.
     context.recorder.nemesis("kill", json!({"phase": "start"})).unwrap();
     assert!(is_definite("delete", json!(null), pinned).await);
+
+    // A `message` fault may duplicate a forwarded delete, and the other copy may take effect.
     context.recorder.nemesis("message", json!({"phase": "start"})).unwrap();
     assert!(!is_definite("delete", json!(null), pinned).await);
     assert!(is_definite("delete", json!(null), None).await, "its requests are not forwarded");
     assert!(is_definite("cas", json!([1, 2]), pinned).await, "a mismatch was executed");
+
     let message = |phase| context.recorder.nemesis("message", json!({ "phase": phase })).unwrap();
     message("start");
     assert!(!is_definite("delete", json!(null), pinned).await, "two faults overlap");
     message("end");
     message("end");
     assert!(is_definite("delete", json!(null), pinned).await);
+
     let delete_late = is_definite("delete", json!(null), pinned);
     let whole_fault = async { (message("start"), message("end")) };
     assert!(!tokio::join!(biased; delete_late, whole_fault).0, "a fault began and ended meanwhile");
@@ -220,13 +231,17 @@ async fn processes_and_nodes(node: Option<NodeId>, operations: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_leaves_a_refusing_node_as_a_new_process_and_stays_after_conflicts() {
+    // `c0n1` is process 0 at n1. After three refusals in a row, the session moves to n2, which has only conflicts.
     let moved = processes_and_nodes(None, "rrrwwwwr").await;
     assert_eq!(moved, "c0n1 c0n1 c0n1 c1n2 c1n2 c1n2 c1n2 c1n2");
+
+    // A pinned session never moves.
     assert_eq!(processes_and_nodes(Some(NodeId(1)), "rrrr").await, "c0n1 c0n1 c0n1 c0n1");
 }
 
 #[tokio::test(start_paused = true)]
 async fn operations_that_go_to_another_node_have_their_own_process() {
+    // n3 sends its writes to n2, so they belong to process `c1`, and the reads to `c0`.
     assert_eq!(processes_and_nodes(Some(NodeId(3)), "rwrw").await, "c0n3 c1n3 c0n3 c1n3");
 }
 
@@ -300,6 +315,8 @@ async fn most_operations_reach_each_new_leader_and_every_follower_is_asked() {
             let is_refusal =
                 |event: &&Event| event.kind == Kind::Fail && event.node == Some(follower);
             let refused = events.iter().filter(is_refusal).count();
+            // 20 s at 40 a second are 800 operations. Spread evenly, a third would go to each follower. A follower
+            // still gets some, because two clients are pinned to it.
             assert!((40..90).contains(&refused), "{follower} refused {refused} of 800 operations");
         }
     }
@@ -393,6 +410,7 @@ async fn a_failing_client_is_replaced_before_the_recovery_limit() {
 
     let start = Instant::now();
     // The client is kept for half of the limit. Only then is it replaced.
+    // That happens at 50, 75 and 90 % of the limit, which makes four clients in all.
     for (until, clients) in [(limit / 2, 1), (limit, 4)] {
         while start.elapsed() < until {
             session.perform(&write).await.unwrap();

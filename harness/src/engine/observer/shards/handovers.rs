@@ -135,6 +135,7 @@ mod tests {
     #[test]
     fn a_handover_without_an_answer_is_recognized_by_its_keys() {
         let shard = |group, start, end| Shard::new(group, start, end, vec![NodeId(1)]);
+        // A shard has the keys from its start up to its end. An empty bound is open.
         let shards = vec![shard(1, "", "m"), shard(2, "m", "")];
         let before = ShardMap::new(1, shards.clone(), None);
         let now = ShardMap::new(2, shards, Some(shard(3, "t", "")));

@@ -310,6 +310,7 @@ mod tests {
     const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
     /// Lets a node answer. n1 leads group 1 and n2 group 2; `change` edits each of the node's replicas.
+    /// Returns the number of events that the answer causes.
     fn answer(view: &mut ShardView, node: u16, change: impl Fn(&mut ReplicaReport)) -> usize {
         let shards =
             vec![Shard::new(1, "", "m", NODES.into()), Shard::new(2, "m", "", NODES.into())];
@@ -326,6 +327,7 @@ mod tests {
 
     fn healthy() -> ShardView {
         let mut view = ShardView::new(1);
+        // Each first answer has an event for each of its two replicas, and that of n1 also one for the map.
         assert_eq!((answer(&mut view, 1, |_| ()), view.has_leaders()), (3, false));
         assert_eq!((answer(&mut view, 2, |_| ()), view.has_leaders()), (2, true));
         view
@@ -390,11 +392,13 @@ mod tests {
         assert_eq!(Vec::from_iter(leaders.keys().copied()), [None, Some(NodeId(2))]);
         // About 80 of the 100 turns are expected, because the map (`None`) gets 20 %.
         assert!(leaders[&Some(NodeId(2))] > 60, "{leaders:?}");
+        // Only the leader's 500 transactions count. The shard of n1 is the one that it leads.
         assert_eq!((view.prepared(), view.shard_of(NodeId(1)).unwrap().group), (500, 1));
 
         answer(&mut view, 1, |replica| replica.keys = u64::from(!replica.leads));
         assert_eq!(view.shard_of(NodeId(1)).unwrap().group, 2, "group 1 has no keys");
 
+        // Focus on group 2, whose keys begin at "m". Then both groups get a new term.
         view.focus = Some("m".to_owned());
         answer(&mut view, 1, |replica| replica.term = 3);
         answer(&mut view, 2, |replica| replica.term = 3);
@@ -406,6 +410,7 @@ mod tests {
         let mut view = healthy();
         assert_eq!(view.unfinished(&NODES), None);
 
+        // n1 applies one entry in the group that it leads.
         answer(&mut view, 1, |replica| replica.applied = u64::from(replica.leads));
         assert_eq!(view.unfinished(&NODES).unwrap(), "n2 did not catch up in group 1");
         assert_eq!(view.unfinished(&NODES[..1]), None, "a node that is down need not catch up");
