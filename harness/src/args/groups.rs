@@ -74,6 +74,7 @@ mod tests {
 
     #[test]
     fn a_run_may_go_on_unless_it_has_a_time() {
+        // A run may go on only if it has a `--min-time`, whose default applies unless `--time` was typed.
         for (line, may_go_on) in [("harness run", true), ("harness run --time 30s", false)] {
             let matches = command().try_get_matches_from(line.split(' ')).unwrap();
             let run = matches.subcommand_matches("run").unwrap();

@@ -146,6 +146,7 @@ mod tests {
     fn a_run_of_a_series_gets_the_flags_that_were_typed() {
         let line = "harness run -j3 --count 9 --fail-fast --time 5s --faults-on a --faults-on b -- --count 2";
         let command = RunCommand::of_series(line.split(' ').map(OsString::from)).unwrap();
+        // `-j` and `--count` control the series, so no run gets them. What follows `--` is for the nodes.
         assert_eq!(
             command.words().join(" "),
             "run --fail-fast --faults-on=a,b --time=5s -- --count 2"
@@ -161,6 +162,7 @@ mod tests {
             ("rate", "", false, "a higher rate gives other races"),
             ("seed", "no FUSE", false, "the machine lacked a class"),
         ] {
+            // Any value but 60 would do. `more` is what decides a run besides its flags.
             let other = usual.clone().with(flag, 70).setup(more);
             assert_eq!(other == usual.setup(""), is_alike, "{why}");
         }

@@ -94,6 +94,7 @@ mod tests {
     #[test]
     fn only_the_runs_that_shrink_and_retest_start_are_trials() {
         let top = tempfile::tempdir().unwrap();
+        // The history makes `top` look like the folder of a run.
         records::write_text(&RunFolder::at(top.path()).history(), "").unwrap();
         for (folder, expected, why) in [
             ("shrink/run", true, "shrink starts it"),

@@ -93,6 +93,8 @@ mod tests {
 
     #[test]
     fn every_second_run_leaves_out_the_suspects_and_half_of_the_classes_stay() {
+        // `suspects` has one class for each failure so far. `expected` is the `--faults` of the runs with odd numbers,
+        // or `None` if they are not steered.
         for (drawn, classes, suspects, expected, why) in [
             (None, "kill,pause", "kill", Some("pause"), "the other class stays"),
             (Some("all"), "kill,pause,slow,crash", "slow kill", Some("all,-kill,-slow"), "both go"),

@@ -55,7 +55,10 @@ mod tests {
 
     #[test]
     fn the_limit_follows_the_time_that_processes_lose() {
+        // With 8 jobs on 4 processors, the limit begins at 4.
         let mut throttle = Throttle::new(8, 4);
+        // Returns the limit after so many measurements, in which `running` runs lose this `share` of their time.
+        // The limit rises by one below a share of 0.3, and falls to three quarters of `running` above 0.6.
         let mut after = |samples: u32, share: f64, running: usize| {
             for _ in 0..samples {
                 throttle.measure(Throttle::INTERVAL.mul_f64(share), Throttle::INTERVAL, running);

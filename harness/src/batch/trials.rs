@@ -94,6 +94,7 @@ mod tests {
         keep("before");
         keep("torn");
 
+        // Cut off the end of the last row, as a crash during the write would.
         let path = top.path().join(FILE);
         let text = std::fs::read(&path).unwrap();
         std::fs::write(&path, &text[..text.len() - 5]).unwrap();

@@ -105,16 +105,20 @@ mod tests {
         let to = tempfile::tempdir().unwrap();
         let inside = RunFolder::at(from.path());
         let outside = RunFolder::at(to.path());
+
         fs::create_dir_all(from.path().join("nodes/n1/data")).unwrap();
         let private = fs::Permissions::from_mode(0o700);
         fs::set_permissions(from.path().join("nodes/n1/data"), private).unwrap();
         fs::write(inside.history(), "events").unwrap();
         fs::write(inside.plan_json(), "of the machine").unwrap();
         fs::write(outside.plan_json(), "of the host").unwrap();
+
         let mut archive = tar::Builder::new(Vec::new());
         append_tree(&mut archive, from.path(), Path::new(""), &|_| false).unwrap();
         append(&mut archive, Path::new("nodes/n1/core"), b"memory", 0o600).unwrap();
         unpack(&archive.into_inner().unwrap()[..], &outside).unwrap();
+
+        // Both sides have a plan, and the host keeps its own. The other files arrive with their permissions.
         assert_eq!(fs::read_to_string(outside.history()).unwrap(), "events");
         assert_eq!(fs::read_to_string(outside.plan_json()).unwrap(), "of the host");
         let data = fs::metadata(to.path().join("nodes/n1/data")).unwrap();

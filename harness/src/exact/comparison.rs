@@ -176,6 +176,8 @@ mod tests {
     use history::NodeId;
 
     /// Compares runs that have a history, a log, and perhaps their end. `edit` changes the original afterwards.
+    ///
+    /// In `old` and `new`, the boolean says whether the run is complete.
     fn compare(
         old: (&str, &str, bool),
         new: (&str, &str, bool),
@@ -229,6 +231,7 @@ mod tests {
 
     #[test]
     fn a_replay_is_exact_only_if_something_was_compared_and_all_is_the_same() {
+        // The original has the events `a` and `b`, and the exit code 1. A replay without an exit code was stopped.
         let is_exact = |history: &str, exit: Option<u8>| {
             let top = tempfile::tempdir().unwrap();
             let [(folder, record), (again, mut replayed)] =
@@ -258,6 +261,7 @@ mod tests {
 
     #[test]
     fn an_edited_original_does_not_make_a_replay_exact() {
+        // The original recorded `a`. Its file was then edited to `b`, which is what the replay has.
         let found = compare(("a\n", "", true), ("b\n", "", true), Some("b\n")).unwrap();
         assert!(found.place.contains("changed or removed"), "{found:?}");
     }

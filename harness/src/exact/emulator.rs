@@ -378,6 +378,7 @@ mod tests {
 
     #[test]
     fn a_machine_that_hangs_or_crashes_is_ended_and_keeps_its_console() {
+        // `clock` is the time in the machine, in seconds. It never advances, so a script that sleeps counts as hung.
         for (script, clock, why) in [
             ("exec sleep 60", 1, "has hung for 200ms"),
             // The machine's clock is already beyond the limit of its run.

@@ -128,6 +128,7 @@ mod tests {
         let mut record = Record::example();
         record.setup.directory.clone_from(&root);
         record.files.insert(root.join("packed.conf").display().to_string(), String::new());
+        // `packed.conf` is in the machine too, `left.conf` is only on the host, and `nowhere.conf` does not exist.
         let errors = ["packed.conf", "left.conf", "nowhere.conf"].map(|name| {
             let _ = (name != "nowhere.conf").then(|| fs::write(root.join(name), ""));
             format!("[Errno 2] No such file or directory: '{name}'")
@@ -135,6 +136,8 @@ mod tests {
         let found =
             note(&RunFolder::at(&root), &record, &[&errors.join("\n"), "sh: 1: env: not found"])
                 .unwrap();
+
+        // The host also has the program `env`, which the machine lacks.
         assert!(fs::read_to_string(root.join("limits.jsonl")).unwrap().contains("missing-file"));
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found.iter().any(|hint| hint.ends_with("/left.conf`")), "{found:?}");

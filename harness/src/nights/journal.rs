@@ -372,6 +372,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let folder = results.path().join("night");
         fs::create_dir(&folder).unwrap();
+        // Line 2 is damaged, line 3 ends the night, and line 4 is torn.
         fs::write(folder.join(JOURNAL), format!("{HEADER}\n{{\"run\0\n\"end\"\n{{\"ru")).unwrap();
 
         let journal = NightJournal::read(&folder).unwrap();

@@ -402,8 +402,11 @@ mod tests {
     #[test]
     fn a_node_is_called_a_follower_only_if_another_one_led() {
         let [n1, n2] = [1, 2].map(NodeId);
+        // The arguments are the planned target, the nodes that were hit, and the observed leader.
+        // If no leader was observed, any of the nodes may have led.
         assert_eq!(role(Target::Followers, &[n1], None), Target::Node(n1));
         assert_eq!(role(Target::Followers, &[n1, n2], None), Target::Minority);
+
         assert_eq!(role(Target::Follower, &[n1], Some(n1)), Target::Leader);
         assert_eq!(role(Target::Follower, &[n1], Some(n2)), Target::Follower);
     }
@@ -412,6 +415,7 @@ mod tests {
     fn the_episodes_of_suspects_are_tried_first_then_the_last_and_all_faults_last() {
         // Five faults form episodes that begin at 0, 2 and 3. In the second line, faults 1 and 2 are suspects.
         assert_eq!(super::ranges(&[0, 2, 3], &[], 5), [3..5, 2..5, 0..5]);
+        // The first suspect is also tried alone, right after its episode.
         assert_eq!(super::ranges(&[0, 2, 3], &[1, 2], 5), [0..2, 1..2, 2..3, 3..5, 2..5, 0..5]);
         assert!(super::ranges(&[], &[], 0).is_empty());
     }

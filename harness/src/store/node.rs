@@ -224,6 +224,7 @@ mod tests {
 
     #[test]
     fn nonsense_is_refused_in_one_sentence() {
+        // A peer is written as `ID=ADDRESS`, with a number for the id.
         for peer in ["2", "x=127.0.0.1:1", "2=nowhere", ""] {
             assert!(parse_peer(peer).is_err(), "{peer}");
         }

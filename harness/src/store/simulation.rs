@@ -322,6 +322,7 @@ mod tests {
         assert_eq!((document.verdict, Exit::from(document.verdict)), (Verdict::Valid, Exit::Valid));
 
         let sum = Totals::default();
+        // A checker that is cancelled leaves the same history undecided.
         sum.options.cancelled.store(true, Ordering::Relaxed);
         let document = document_of(sum);
         assert_eq!(document.checks[0].verdict(), Verdict::Unknown, "{:?}", document.checks[0]);

@@ -239,6 +239,7 @@ mod tests {
         );
 
         // The core holds the first page of a file, and each mapping with written pages, but no code.
+        // The flags are those of ELF: 4 to read, 2 to write and 1 to execute.
         assert_eq!(found, [(0x1000, 4, PAGE), (0x4000, 5, 0), (0x8000, 6, 0x3000), (0xb000, 0, 0)]);
         assert_eq!(file_header(1).len() as u64, HEADER_BYTES);
     }

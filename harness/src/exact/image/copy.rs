@@ -66,6 +66,7 @@ impl CodeCopy {
     /// Returns a file or folder of the real checkout that a program has looked for in the copy.
     pub(crate) fn missed_path(&self) -> Option<PathBuf> {
         let mut placeholders = self.placeholders().into_iter();
+        // `mark` has set the time of access to 0, and following the link changes it.
         let (path, _) = placeholders.find(|(_, about)| about.atime() != 0)?;
         Some(Path::new("/").join(path))
     }
@@ -207,6 +208,8 @@ mod tests {
             copy.write(&files).unwrap();
             (copy.directory(), version)
         };
+
+        // `.env` is private because only its owner can read it, and `db.conf` because it has a password.
         fs::create_dir(project.join("conf")).unwrap();
         write("my.toml", "start = ['{here}/node.rb', '{here}/conf']", 0o644);
         write("node.rb", "open('.env')", 0o644);

@@ -65,11 +65,15 @@ fn a_system_file_brings_its_programs_and_files_and_nothing_else() {
         ("unused.txt", ""),
     ]);
     let needs = project.needs();
+
+    // `unused.txt` is named only in prose and in a comment. A folder comes without hidden files and run folders.
     assert_eq!(project.files_in(&needs.image), ["conf/a", "my.toml", "start.sh"]);
+    // The script calls `sleep`, which needs the dynamic loader.
     assert!(
         needs.image.entries.contains_key(&which::which("sleep").unwrap().canonicalize().unwrap())
     );
     assert!(needs.image.digests().keys().any(|path| path.contains("/ld-")));
+    // The variable stands for a secret, so only its name is kept. Cargo sets it for every test.
     assert_eq!(Vec::from_iter(needs.inherited), ["CARGO_MANIFEST_DIR"]);
     assert!(!needs.environment.contains_key("CARGO_MANIFEST_DIR"));
 }
@@ -97,6 +101,7 @@ fn a_path_brings_every_link_on_its_way() {
     symlink("real/../real/v1", project.root.join("current")).unwrap();
     symlink(project.root.join("current/server"), project.root.join("server")).unwrap();
     symlink("circle", project.root.join("circle")).unwrap();
+
     let mut image = Image::default();
     assert_eq!(
         image.add(&project.root.join("server")).unwrap(),
@@ -110,6 +115,8 @@ fn a_path_brings_every_link_on_its_way() {
 fn a_replay_takes_the_recorded_files_and_sees_a_change() {
     let project = Project::with(&[("a", "one")]);
     let recorded = project.image().digests();
+
+    // A new file and a new time of modification change nothing, but new content does.
     fs::write(project.root.join("later"), "").unwrap();
     project.set_time("a", 5);
     assert_eq!(Image::default().with_recorded(&recorded).digests(), recorded);
@@ -207,6 +214,7 @@ fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
     assert_eq!(copy.missed_path(), None, "nothing has looked for another file");
 
     assert!(!copied.join("notes").exists(), "other files are not copied");
+    // `exists` has just followed the placeholder. Not every file system records that.
     let has_access_times = copied.join("notes").symlink_metadata().unwrap().atime() != 0;
     assert_eq!(copy.missed_path(), has_access_times.then(|| directory.join("notes")));
     copy.reset_placeholders();

@@ -118,6 +118,7 @@ fn a_listed_crash_does_not_hide_that_no_node_takes_over() {
 #[test]
 fn a_run_with_slower_timers_does_not_clear_a_doubtful_exit() {
     let ended_early = Check::doubted(Coverage, untested(Subject::Work));
+    // The run with slower timers makes up for the work that the first run has left untested.
     let slower = RunRecord { has_slower_timers: true, ..testing([]) };
     let runs = vec![checked(vec![ended_early.clone()]), slower.clone()];
     assert_eq!(judged("", runs), (Valid, Vec::new()));
@@ -191,6 +192,7 @@ fn an_entry_for_a_doubt_covers_only_one_system() {
         judged(&entries, vec![run.clone(), in_second_combination(run.clone())])
     };
 
+    // With two systems, each has an id of its own for the doubt. Listing one id leaves the other open.
     let (verdict, ids) = with("untested-kill");
     assert_eq!((verdict, ids.len()), (Unknown, 2), "the entry names no system");
     assert_eq!(with(&ids[0]), (Unknown, ids[1..].to_vec()));
@@ -226,6 +228,8 @@ fn a_doubt_is_published_once_with_its_remedy_and_its_runs() {
         in_folder("b", doubting(Crashes, doubtful_exit("n2"))),
         in_folder("c", doubting(Crashes, doubtful_exit("n3"))),
     ];
+
+    // Both exits are one doubt, because the node is no part of its id. A suspicious doubt comes first.
     let Doubt { id, text, remedy, .. } = doubtful_exit("n2");
     let expected = json!([
         {"id": id, "command": "harness run", "text": text, "remedy": remedy, "folders": ["runs/b", "runs/c"]},
@@ -243,5 +247,6 @@ fn a_class_that_no_run_chose_is_only_a_warning() {
     let night = night(1, vec![RunRecord { unchosen, ..testing([]) }, testing([kill()])]);
     let summary = NightSummary::new(&night, &[]);
     assert_eq!(summary.verdict, Valid);
+    // The second run has tested `kill`, so the warning names only `clock`.
     assert!(formats::junit(&summary).contains("tested clock;"), "{:?}", summary.warnings);
 }

@@ -49,6 +49,8 @@ fn id(run: &RunRecord) -> String {
 }
 
 /// Returns the verdict, and the status and the number of runs of each failure that occurred.
+///
+/// `invalid: NEW 1 KNOWN 2` is an invalid night, with a new failure in one run and an accepted failure in two.
 fn judged(night: &NightJournal, earlier: &[NightJournal]) -> String {
     let summary = NightSummary::new(night, earlier);
     let rows = summary.failures.iter().map(|row| format!(" {} {}", row.badge().0, row.runs.len()));
@@ -69,6 +71,7 @@ fn a_failure_without_a_fault_in_its_window_keeps_its_own_past() {
         judged(&night(), &[night()])
     };
 
+    // An empty window must not be loaded as an unknown one. In the earlier night, that would count for the entry.
     assert_eq!(two_nights(calm), two_nights(lost("partition")), "neither window has a kill");
 }
 
@@ -149,6 +152,7 @@ fn a_crash_with_a_trace_needs_its_id_and_must_fit_the_pattern() {
             "one of two runs has the earlier line",
         ),
     ] {
+        // The entry always has the id of `GAP`. Each output is the crash of one run.
         let entries = entry(&id(&crashed(GAP)), &format!("log = '{pattern}'"));
         let night = with_entries(&entries, outputs.into_iter().map(crashed).collect());
         assert_eq!(judged(&night, &[]), expected, "{why}");
@@ -175,6 +179,7 @@ fn a_crash_without_a_trace_is_accepted_only_by_a_pattern() {
         assert_eq!(judged(&night, &[]), expected, "{why}");
     }
 
+    // The page says why the entry does not accept the crash.
     let night = with_entries(&entry(&label, ""), vec![crashed(HOLE)]);
     assert!(markdown(&night, &[]).contains("has no trace"));
 }
@@ -212,6 +217,7 @@ fn the_pattern_of_another_failure_is_sought_in_the_logs_of_its_run() {
 
 #[test]
 fn the_proposed_conditions_accept_their_failure() {
+    // The last output has characters that are special in a regular expression, in TOML or in Markdown.
     for output in [GAP, HOLE, "can't read \"C:\\db\" (a[+]) ``` '''"] {
         let failure =
             Finding { faults_in_window: Some(["kill".to_owned()].into()), ..crash(output) };
@@ -220,6 +226,7 @@ fn the_proposed_conditions_accept_their_failure() {
         let proposed = text.split_once("```toml\n").unwrap().1.split_once("\n```").unwrap().0;
         assert_eq!(judged(&with_entries(proposed, vec![run.clone()]), &[]), "valid: KNOWN 1");
 
+        // Two other crashes after the same fault stay new.
         let after_kill = |output| {
             let faults_in_window = Some(["kill".to_owned()].into());
             run_with("crashes", [Finding { faults_in_window, ..crash(output) }])
@@ -238,6 +245,7 @@ fn the_proposed_entries_are_the_narrowest_that_make_their_night_valid() {
     let loss = |window: &[&str]| run(FailureKind::LOST_WRITE, window);
     let both = ["power-loss", "partition"].map(|class| answer(FailureKind::LOST_WRITE, &[class]));
 
+    // `expected` has the `fault` of each proposed entry, or "none" for an entry without that condition.
     for (runs, expected, why) in [
         (vec![lost("power-loss")], &["power-loss"][..], "the window has one class"),
         (vec![loss(&["flap", "pause"]), loss(&["pause"])], &["pause"], "one class fits both runs"),
@@ -284,9 +292,11 @@ fn an_entry_that_two_rows_propose_may_be_pasted_twice() {
     let runs = findings.map(|finding| run_with("linearizable", [finding]));
 
     let entries = proposed(&runs);
+    // Two rows have a missed write, so both propose its entry. That entry then accepts both of these runs.
     assert_eq!(entries.matches(&id(&runs[0])).count(), 2, "{entries}");
     assert_eq!(judged(&with_entries(&entries, runs.into()), &[]), "valid: KNOWN 2 KNOWN 1");
 
+    // An entry may not be repeated with another reason. The replaced text is the reason of a proposed entry.
     let two_reasons = entries.clone() + &entries.replace("why it may stay", "bug 7");
     let message = parse("plan", &format!("[[runs]]\n{two_reasons}")).unwrap_err().message;
     assert!(message.contains("once, with a reason"), "{message}");
@@ -368,6 +378,7 @@ fn only_a_pattern_tells_two_source_lines_of_one_function_apart() {
 #[test]
 fn the_record_of_a_valid_run_has_the_size_of_its_cluster() {
     let runs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../reader/testdata/report");
+    // `valid` is the name of a recorded run in that folder, whose plan has five nodes.
     let document = VerdictDocument::of("valid", vec![Check::new("crashes", Verdict::Valid, "")]);
     let id = RunId { repetition: 0, combination: 0 };
     let record = RunRecord::new(id, &RunCommand::default(), &document, &runs);

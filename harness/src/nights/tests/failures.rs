@@ -30,10 +30,12 @@ fn run(kinds: &[&str], class: &str) -> RunRecord {
     RunRecord::new(id, &command, &document, Path::new("/nonexistent"))
 }
 
+/// Returns six runs with wrong answers of these kinds. After six failed runs, six passes show that a failure is gone.
 fn six_runs(kinds: &[&str]) -> Vec<RunRecord> {
     vec![run(kinds, "partition"); 6]
 }
 
+/// Returns a night whose plan has these `flags` in TOML, and lists the id `known`. No failure has the id `none`.
 fn planned(flags: &str, known: &str, runs: Vec<RunRecord>) -> NightJournal {
     let mut night = night(1, runs);
     let plan = format!("[[runs]]\n{flags}\n[[known]]\nid = '{known}'\nreason = 'bug 7'");
@@ -73,7 +75,10 @@ fn each_kind_has_its_own_status() {
 fn a_missed_write_is_counted_under_a_neighbour_that_the_night_has_or_lists() {
     let [stale, lost, missed] = [STALE, LOSS, MISSED].map(|kind| run(&[kind], "partition"));
     let mut rested = missed.clone();
+    // Only if the healed cluster had all resting keys can a missed write pass for a stale read.
     rested.failures[0].failure.has_all_resting_keys = true;
+
+    // The listed kind; the runs; the rows; how many runs of the first row have only a missed write.
     for (known, runs, expected, undecided) in [
         // Alone, a missed write is a failure of its own. Beside a stale read, it counts as one.
         ("none", vec![&rested], "invalid: missed-write 1 NEW", 0),
@@ -127,10 +132,13 @@ fn a_symptom_is_accepted_if_the_gravest_failure_that_may_explain_it_is_listed() 
 
 #[test]
 fn a_neighbour_has_the_same_workload_and_night() {
+    // A missed write is usually counted under a loss. It stays apart if the loss is of another workload.
     let mut runs = vec![run(&[MISSED], "kill"), run(&[LOSS], "kill")];
     runs[1].id.combination = 1;
     let night = planned("workload = ['kv', 'register']", "none", runs.clone());
     assert_eq!(judged(&night, &[]), "invalid: lost-write, 1, new; missed-write, 1, new");
+
+    // It also stays apart if the loss is of an earlier night.
     let earlier = [planned("", "none", vec![run(&[LOSS], "kill")])];
     let night = planned("", "none", runs[..1].to_vec());
     assert_eq!(judged(&night, &earlier), "invalid: missed-write, 1, new; lost-write, 1, absent");
@@ -141,8 +149,12 @@ fn an_entry_covers_only_one_workload() {
     let mut runs = vec![run(&[STALE], "kill"); 2];
     runs[1].id.combination = 1;
     let with = |known: &str| planned("workload = ['kv', 'register']", known, runs.clone());
+
+    // With two workloads, the plain id accepts neither failure, because it does not say which is meant.
     let night = with(&id(STALE));
     assert_eq!(judged(&night, &[]), "invalid: stale-read, 1, new; stale-read, 1, new");
+
+    // The id on the page names its workload.
     let night = with(&NightSummary::new(&night, &[]).failures[0].id);
     assert_eq!(judged(&night, &[]), "invalid: stale-read, 1, new; stale-read, 1, known");
 }
@@ -152,6 +164,8 @@ fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
     let results = tempfile::tempdir().unwrap();
     let start = |day| JournalWriter::create(results.path(), header(day, Shard::SINGLE)).unwrap();
     let runs = vec![run(&[STALE], "partition"), run(&[STALE], "kill")];
+
+    // A cause is measured on a run of the first night.
     let mut first = start(1);
     first.append(JournalLine::Run(Box::new(runs[0].clone()))).unwrap();
     let folder = first.journal.run_folder(&runs[0]);
@@ -160,6 +174,8 @@ fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
     let cause =
         MeasuredCause { id: id(STALE), classes: needs.clone(), needs, ..Default::default() };
     causes::record(&folder, cause).unwrap();
+
+    // The second night copies the cause into its header, so the first night may be deleted.
     start(2);
     std::fs::remove_dir_all(&first.journal.folder).unwrap();
 
@@ -170,6 +186,7 @@ fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
     let text = text(&night, &[]);
     assert!(text.contains("Cause: needs partition"), "{text}");
 
+    // The failure was gone in the night before, and is back in runs that were not measured. The cause may be another.
     night.runs.iter_mut().for_each(|run| run.folder = "later".to_owned());
     let fixed = [&[][..], &[STALE]].map(|kinds| planned("", &id(STALE), six_runs(kinds)));
     assert!(self::text(&night, &fixed).contains("Cause: unknown; another bug"));
@@ -201,11 +218,15 @@ fn a_failure_names_what_its_runs_share() {
             earlier.iter().map(|&class| class.to_owned()).collect();
         run
     };
+
     let all = ["flap", "kill", "pause"];
     let mut simulated = after(&[], &[]);
     simulated.failures[0].failure.check = "states".to_owned();
     let undecided = recorded(vec![Check::new("power", Verdict::Unknown, "too short")]);
+    // Every night also has one pass without a kill, one without a pause, and an undecided run, which is no pass.
     let others = [run(&[], "pause"), run(&[], "kill"), undecided];
+
+    // `after` takes the suspects of a failure, and then all classes that came before it.
     for (runs, expected) in [
         // Both runs suspect the kill.
         (
@@ -235,6 +256,8 @@ fn a_rate_counts_all_runs_of_the_night() {
     let mut runs = vec![run(&[], "pause"), run(&[], "pause"), run(&[STALE], "kill")];
     runs[2].id.combination = 1;
     let night = planned("faults = ['pause', 'kill']", "none", runs);
+
+    // The night is also its own earlier night. Only one run has kills, but both rates are of all three runs.
     let text = text(&night, std::slice::from_ref(&night)).replace('\\', "");
     let parts = ["Runs: 1 of 3;", "Nights: 1/3 1/3", "only with `harness run --faults=kill`"];
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");
@@ -245,9 +268,11 @@ fn the_entry_in_the_summary_accepts_its_failure() {
     let plan = "[[runs]]\nworkload = ['kv', 'register']\n";
     let mut night = night(1, six_runs(&[STALE]));
     night.header.plan = parse("plan", plan).unwrap();
+
     let markdown = text(&night, &[]);
     let entry = markdown.split("```").find_map(|block| block.strip_prefix("toml")).unwrap();
     night.header.plan = parse("plan", &format!("{plan}{entry}")).unwrap();
+
     assert!(judged(&night, &[]).ends_with("known"));
     assert!(!text(&night, &[]).contains("```toml"));
 }
@@ -255,6 +280,7 @@ fn the_entry_in_the_summary_accepts_its_failure() {
 #[test]
 fn only_a_whole_night_gives_advice_about_listed_failures() {
     let earlier = [planned("", &id(STALE), six_runs(&[STALE]))];
+    // The listed failure was never seen; it is gone; another failure occurs. A single shard gets none of this advice.
     for (known, kinds, earlier, advice) in [
         (id(STALE), &[][..], &[][..], "remove it"),
         (id(STALE), &[], &earlier, "remove this"),

@@ -3,6 +3,8 @@
 use super::*;
 
 /// Writes an attempt at the first of two shards, which began on this `day`. Its run is valid without a `failure`.
+///
+/// `files` stands for the hash of the tested code. An empty `failure` means none.
 fn attempt(shards: &Path, day: u8, files: &str, failure: &str, has_ended: bool) {
     let header = header(day, Shard { number: 1, count: 2 });
     let header = NightHeader { files: files.to_owned(), commit: None, ..header };
@@ -17,6 +19,7 @@ fn attempt(shards: &Path, day: u8, files: &str, failure: &str, has_ended: bool) 
 #[test]
 fn the_failures_of_all_attempts_count_and_the_passes_of_one() {
     // The files, the failure and the end of both attempts; the merged runs; whether the shard is finished.
+    // The files "a" and "b" are two versions of the code. The failure "" is a run that passed.
     for (first, second, expected, is_finished, why) in [
         (("a", "", false), ("a", "", true), &[""][..], true, "the replacement has finished"),
         (("a", "lost", false), ("a", "", true), &["lost"], true, "a retry hides no failure"),
@@ -41,6 +44,7 @@ fn the_failures_of_all_attempts_count_and_the_passes_of_one() {
 #[test]
 fn a_merge_after_a_retry_replaces_the_first_merge_and_keeps_its_failure() {
     let [first, retried, other, results] = [(); 4].map(|()| tempfile::tempdir().unwrap());
+    // Shard 1 fails on day 1, and passes its retry on day 3. Both merges share the attempt at shard 2.
     attempt(first.path(), 1, "", "lost", true);
     JournalWriter::create(other.path(), header(2, Shard { number: 2, count: 2 })).unwrap();
     attempt(retried.path(), 3, "", "", true);
@@ -48,6 +52,8 @@ fn a_merge_after_a_retry_replaces_the_first_merge_and_keeps_its_failure() {
     let merged = |shard: &Path| merge(&[shard.into(), other.path().into()], results.path(), true);
     let before = merged(first.path()).unwrap();
     let after = merged(retried.path()).unwrap();
+
+    // The second merge was not given the failed attempt, so it has the failure from the first merge.
     assert_eq!((&after.folder, after.runs[0].verdict), (&before.folder, Verdict::Invalid));
 }
 
@@ -59,6 +65,7 @@ fn a_retry_does_not_make_up_for_an_unreadable_attempt() {
     attempt(shards.path(), 2, "", "", true);
 
     let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
+    // The other gap is the damaged attempt, which may have had a failure.
     assert_eq!(merged.gaps.len(), 2, "one is the missing second shard: {:?}", merged.gaps);
 }
 
@@ -69,6 +76,7 @@ fn a_merge_does_not_replace_one_with_more_runs() {
     JournalWriter::create(other.path(), header(2, Shard { number: 2, count: 2 })).unwrap();
 
     merge(&[shards.path().into(), other.path().into()], results.path(), true).unwrap();
+    // This merge would replace the first, but lacks the run of shard 1.
     let refusal = merge(&[other.path().into()], results.path(), true).unwrap_err();
     assert!(refusal.message.ends_with("already has more runs of this night"));
 }
@@ -79,6 +87,8 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
     let results = tempfile::tempdir().unwrap();
     let shard = |number| header(1, Shard { number, count: 3 });
     let merged = || merge(&[shards.path().to_owned()], results.path(), true);
+
+    // Shard 1 ends, and shard 2 does not. Shard 3 has an empty journal, which counts as no attempt at all.
     JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
     JournalWriter::create(shards.path(), shard(2)).unwrap();
     let damaged =
@@ -88,6 +98,8 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
         Vec::from_iter(merged().unwrap().gaps),
         ["shard 2/3 did not finish", "shard 3/3 is missing"]
     );
+
+    // The other shards have seed 1, so this one belongs to another night.
     JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
     assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
 }
@@ -101,6 +113,7 @@ fn shards_of_different_commits_are_no_whole_night() {
     ] {
         let shards = tempfile::tempdir().unwrap();
         let results = tempfile::tempdir().unwrap();
+        // The first shard has the commit `c1`.
         let [first, second] = [1, 2].map(|number| header(1, Shard { number, count: 2 }));
         for header in [first, NightHeader { commit: commit.map(str::to_owned), ..second }] {
             JournalWriter::create(shards.path(), header).unwrap().append(JournalLine::End).unwrap();
@@ -123,6 +136,7 @@ fn merging_joins_what_the_shards_have_learned() {
 
     merge(&[shards.path().to_owned()], results.path(), true).unwrap();
     let catalog = read_shared(&usual_shared_file(results.path()), "store").unwrap();
+    // Each shard has struck one moment, and not the same one.
     assert_eq!(catalog.size(0).struck, 2);
 }
 
@@ -130,6 +144,7 @@ fn merging_joins_what_the_shards_have_learned() {
 fn merging_drops_no_failure_silently() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
+    // Two shards and a whole night, each with one failed run.
     let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
         .map(|shard| {
             let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
@@ -138,6 +153,7 @@ fn merging_drops_no_failure_silently() {
             writer.journal.folder
         });
 
+    // Merges the first `count` of these folders into the same results.
     let merged = |count| merge(&folders[..count], results.path(), true);
     assert_eq!(merged(2).unwrap().runs.len(), 2);
     assert_eq!(merged(1).unwrap().runs.len(), 2, "the first merge has kept the other failure");

@@ -22,6 +22,7 @@ use records::values::seed::Seed;
 use serde_json::json;
 use std::path::Path;
 
+/// Returns the header of a night that began on this `day` of January. Day 3 tests the commit `c3`.
 fn header(day: u8, shard: Shard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
@@ -62,6 +63,7 @@ fn broken(names: &[&str]) -> Check {
     check
 }
 
+/// Returns a run in which the assertion with this `name` is broken. The name is also the title of the failure.
 fn failed(name: &str) -> RunRecord {
     checked(vec![broken(&[name])])
 }
@@ -82,6 +84,7 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
     }
 }
 
+/// Returns a `[[known]]` entry that lists the failure `id`. The `conditions` are further keys in TOML, if any.
 fn entry(id: &str, conditions: &str) -> String {
     format!("[[known]]\nid = '{id}'\nreason = 'bug 7'\n{conditions}\n")
 }
@@ -98,6 +101,7 @@ fn crash(output: &str) -> Finding {
     Finding::of_output(&Vec::from_iter(output.lines().map(str::to_owned)))
 }
 
+/// Returns each failure as `title, runs, status`. The runs are those of the latest night that had the failure.
 fn rows(summary: &NightSummary<'_>) -> Vec<String> {
     let rows = summary.rows().map(|row| {
         format!("{}, {}, {}", row.group.failure.title, row.runs.len(), row.badge().0.to_lowercase())
@@ -127,6 +131,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
         (&bug, Invalid, "<failure", ["NEW ID", "Runs: 4 of 12\n"]),
         (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
         // One night without it may be luck, but two are not.
+        // After 8 failures in 24 runs, the chance of 12 passes is 2 %, and that of 24 is 0.2 %. The limit is 1 %.
         (
             &vec![],
             Valid,
@@ -170,6 +175,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
 fn a_failure_stays_back_when_its_fix_is_older_than_thirty_nights() {
     let bad = listed(1, vec![failed("lost"); 4]);
     let good = listed(1, Vec::new());
+    // Newest first: the failure has been back for 35 nights, and was gone for 3 before. Usually only 30 are compared.
     let earlier = [vec![bad.clone(); 35], vec![good; 3], vec![bad.clone(); 2]].concat();
     let mut tonight = bad;
 
@@ -227,6 +233,8 @@ fn only_decided_runs_of_the_same_command_show_that_a_failure_is_gone() {
     let mut without_faults = listed(2, Vec::new());
     without_faults.header.plan = parse("plan", "[[runs]]\nfaults = 'none'").unwrap();
     let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")]);
+
+    // Twelve passes would show that it is gone. But these runs have another command, or have not tested enough.
     for night in [without_faults, listed(2, vec![unknown; 12])] {
         assert_eq!(rows(&NightSummary::new(&night, &earlier)).pop().unwrap(), "lost, 12, absent");
     }
@@ -272,8 +280,10 @@ fn shards_share_all_runs_and_take_about_equally_long() {
         for runs in &shards {
             let seconds: u64 =
                 runs.iter().map(|run| plan.combinations[run.combination].time.as_secs()).sum();
+            // The plan has 40 runs of 1 s and 40 of 10 s. A shard may miss its share by one long run.
             assert!(seconds.abs_diff(440 / count as u64) <= 10, "{count} shards: {seconds} s");
         }
+
         let mut all = shards.concat();
         all.sort();
         assert_eq!((all.len(), &all), (80, &plan.runs(Shard::SINGLE)));
@@ -282,11 +292,16 @@ fn shards_share_all_runs_and_take_about_equally_long() {
 
 #[test]
 fn new_failures_come_first_and_old_ones_are_missed() {
+    // `lost` occurs in all three nights, `rare` only in the second, and `stuck` only today.
     let earlier = [night(2, vec![failed("lost"), failed("rare")]), night(1, vec![failed("lost")])];
     let today = night(3, vec![failed("lost"), failed("stuck")]);
     let summary = NightSummary::new(&today, &earlier);
+
     assert_eq!(rows(&summary)[..2], ["stuck, 1, new", "lost, 1, old"]);
+    // Two runs without `rare` may be luck, so it is only absent, and not gone.
     assert_eq!(rows(&summary)[2..], ["rare, 1, absent"]);
+
+    // In the JSON, `gone` has the failures of the previous night that did not recur, even if that may be luck.
     let gone = &json!(summary)["gone"];
     assert!(
         gone[0]["id"] == assertion("rare").id()
@@ -322,6 +337,7 @@ fn only_a_complete_night_of_valid_runs_is_valid() {
 
 #[test]
 fn the_text_of_a_system_stays_text() {
+    // The text has HTML, the separator of a Markdown table, and an escape sequence that resets a terminal.
     let text = "<img src=x> | \u{1b}c";
     let doubts = vec![Doubt::suspicious(text, text)];
     let mut journal = night(1, vec![RunRecord { system: text.to_owned(), doubts, ..failed(text) }]);
@@ -330,6 +346,7 @@ fn the_text_of_a_system_stays_text() {
     journal.header.commit = Some(text.to_owned());
     journal.gaps.insert(text.to_owned());
     let summary = NightSummary::new(&journal, &[]);
+
     for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {
         assert!(
             page.contains("img src") && !page.contains("src=x>") && !page.contains('\u{1b}'),
@@ -343,6 +360,7 @@ fn a_seeded_bug_that_was_not_found_is_named() {
     let plan = parse("plan", "[[runs]]\nbug = ['local-read', 'double-vote']").unwrap();
     let of = |combination, run| RunRecord { id: RunId { repetition: 0, combination }, ..run };
     let valid = || RunRecord { is_bug_triggered: true, ..record(Verdict::Valid, "") };
+    // Combination 0 has `local-read`, which one run finds. Combination 1 has `double-vote`, and its only run passes.
     let mut journal = night(1, vec![of(0, valid()), of(0, failed("crash")), of(1, valid())]);
     journal.header.plan = plan;
 
@@ -362,6 +380,7 @@ fn a_night_that_missed_its_seeded_bug_is_unknown() {
     assert_eq!(summary.verdict, Verdict::Unknown);
     assert!(formats::junit(&summary).contains("not tested: the seeded bug local-read"));
 
+    // The plan lists this failure, so finding it does not make the night invalid.
     journal.runs[0] = failed("lost");
     assert_eq!(NightSummary::new(&journal, &[]).verdict, Verdict::Valid, "one run has found it");
 }

@@ -43,7 +43,11 @@ fn the_gravest_failure_comes_first_and_an_example_proves_its_failure() {
         document("c", &["stale-read"]),
         document("d", &["missed-write"]),
     ]);
+    // This makes `d` the one steered run.
     series.runs[3].faults = Some("kill".to_owned());
+
+    // The missed write of `d` is counted under the loss. The example of the stale read is `c`, because the report of
+    // `b` proves only its first failure. No run has recorded a fault, so each pass counts as a run without a kill.
     let expected = "\
 ────────────
  2 of 4 runs lost-write-2aaf48 · an acknowledged write is lost

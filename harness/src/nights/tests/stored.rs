@@ -79,8 +79,11 @@ fn a_stored_id_accepts_no_other_id_and_is_never_gone() {
     for (run, stored_id) in
         [(run_with_symptom(), SYMPTOM_ID), (run_with_crash("Shutting down ·"), CRASH_ID)]
     {
+        // The stored night has its failure under an id that no run gets today, so no pass shows that it is gone.
         let with = |known, log, runs| judged(&entry(known, log), runs, loaded(&run));
         let absent = format!("ABSENT {stored_id}");
+
+        // The plan lists the stored id, then today's id, and then the stored id in a night without a crash.
         assert_eq!(
             with(stored_id, "", vec![crash.clone()]),
             format!("invalid, NEW {id}, {absent}")
@@ -105,6 +108,7 @@ fn a_failure_that_has_kept_its_id_keeps_its_past() {
 fn a_journal_of_version_1_is_merged() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
+    // In version 1, the key of an entry is its id, or a list of its id, its `log` and its `fault`.
     let known = json!({SYMPTOM_ID: "bug 7", r#"["crash-1","cut","kill"]"#: "bug 8"});
     for number in [1, 2] {
         let folder = shards.path().join(number.to_string());
@@ -114,7 +118,10 @@ fn a_journal_of_version_1_is_merged() {
     let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();
 
     let merged = NightJournal::read(&merged.folder).unwrap();
+    // Each shard has 12 runs.
     assert_eq!(rows(&NightSummary::new(&merged, &[])), ["lost, 24, known"]);
+
+    // The merged journal has version 2, in which the entries are a list.
     let header = json!(merged.header);
     let entries = json!([
         {"id": SYMPTOM_ID, "reason": "bug 7"},
@@ -162,6 +169,7 @@ fn a_stored_recurrence_is_a_finding_of_its_own() {
     let [kill, pause] =
         ["kill", "pause"].map(|class| entry(CRASH_ID, &format!("fault = '{class}'")));
 
+    // The crash came once after a kill and once after a pause, so it needs both entries.
     assert_eq!(verdict_of(&kill, &[&run]), Verdict::Invalid);
     assert_eq!(verdict_of(&(kill + &pause), &[&run]), Verdict::Valid);
 }

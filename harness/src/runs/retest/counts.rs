@@ -128,6 +128,8 @@ mod tests {
 
     #[test]
     fn the_less_sure_the_earlier_rate_is_the_more_passes_a_fix_needs() {
+        // A fix needs so many passes that luck explains them with at most 1 % (Fisher's exact test), and at least six.
+        // After 2 of 2, the chance of 12 passes is 1.1 %, and that of 13 is 0.95 %. A single failure gives no rate.
         for (failures, runs, expected) in
             [(5, 5, Some(6)), (2, 2, Some(13)), (5, 10, Some(12)), (1, 1, None), (2, 50, Some(446))]
         {
@@ -146,6 +148,11 @@ mod tests {
         };
         // Ten of ten runs failed before the latest version, whose own rate is given here.
         let passes = [needed(2, 2), needed(1, 10), needed(2, 10), needed(0, 6)];
+
+        // 2 of 2: the rate has not fallen, so the minimum of six passes is enough.
+        // 1 of 10: each run passes with 90 %, and 0.9 to the power of 44 is the first below 1 %.
+        // 2 of 10: two failures give a rate of their own, for which Fisher's exact test demands more.
+        // 0 of 6: that version always passes, so no number of passes tells a fix from it.
         assert_eq!(passes, [Some(6), Some(44), Some(86), None]);
     }
 }

@@ -21,6 +21,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Gives the words of a replay, from the number of its original and its own number.
+///
+/// The words are those of [`document`]: `""` is a replay that passes, and `"a"` is one with the crash `a`.
 type Code = fn(usize, usize) -> &'static str;
 
 static PLAN: LazyLock<Plan> =
@@ -76,6 +78,8 @@ struct Series {
 
 impl Series {
     /// Commas separate the words of the runs.
+    ///
+    /// `"a, a b, , "` is four runs: one with the crash `a`, one with the crashes `a` and `b`, and two that passed.
     fn of(words_of_runs: &str) -> Self {
         let top = tempfile::tempdir().unwrap();
         let mut runs = Vec::new();
@@ -91,6 +95,7 @@ impl Series {
         Self { _top: top, scope: Scope::of_series(PastRuns { runs, gaps: Vec::new() }) }
     }
 
+    /// Returns what a retest covers if the files now have this `version`.
     fn on(&self, version: &str) -> Scope {
         let mut scope = self.scope.clone();
         scope.failed.iter_mut().for_each(|run| run.code = Some(version.to_owned()));
@@ -149,6 +154,7 @@ fn statuses(retest: &Retest) -> Vec<Status> {
 
 #[test]
 fn each_failure_gets_its_own_answer_and_the_worst_decides() {
+    // The statuses are those of `a` and `b`. In the series below, runs 0 to 3 have `a`, and runs 2 to 5 have `b`.
     let rows: [(Code, [Status; 2], Exit, &str); 5] = [
         (|_, _| "", [Fixed, Fixed], Exit::Valid, "both are fixed"),
         (|run, _| if run > 1 { "b" } else { "" }, [Fixed, NotFixed], Exit::Invalid, "one remains"),
@@ -180,6 +186,7 @@ fn a_chosen_failure_decides_alone_and_otherwise_any_failure_of_a_replay_counts()
     let mut first_run = series.on("newer");
     first_run.failed.truncate(1);
 
+    // Every replay has the crash `b` in place of `a`. That spoils the exit code, unless only `a` is wanted.
     for (scope, exit) in [(chosen, Exit::Valid), (first_run, Exit::Unknown)] {
         let retest = played(&scope, |_, _| "b");
         assert_eq!(statuses(&retest), [Fixed], "the old code had the other crash too");
@@ -199,6 +206,7 @@ fn similar_crashes_with_two_ids_do_not_share_a_rate() {
 
 #[test]
 fn a_series_needs_the_passes_that_its_rate_demands() {
+    // `count` is the number of replays, all of which pass. Six is the minimum, even if no fix can be shown.
     for (runs, expected, count, why) in [
         ("a, a, a, a", Fixed, 6, "no fix has fewer passes"),
         ("a, a, a, ", Fixed, 11, "3 of 4 against 0 of 11 has a chance below 1 %"),
@@ -214,6 +222,7 @@ fn a_series_needs_the_passes_that_its_rate_demands() {
 #[test]
 fn only_runs_with_the_setup_of_a_failed_run_count() {
     let mut series = Series::of("a, a, , ");
+    // One of the two passes has another setup, which leaves three runs.
     series.scope.series[3].setup = "steered".to_owned();
     assert_eq!(series.counts().before, FailureRate { failures: 2, runs: 3 });
 }
@@ -222,6 +231,8 @@ fn only_runs_with_the_setup_of_a_failed_run_count() {
 fn one_run_cannot_supply_the_passes_of_another() {
     // Run 0 never tests for the failure again, and may have had a second bug with that id.
     let retest = Series::of("a, a, a, a").retest("new", |run, _| if run == 0 { "cut" } else { "" });
+
+    // A run counts with at most one pass more than the run with the fewest, so the other three supply one each.
     assert_eq!((retest.answers[0].counts().passes, statuses(&retest)), (3, vec![Unknown]));
 }
 
@@ -243,6 +254,8 @@ fn unchanged_files_and_missing_runs_give_no_pass() {
 #[test]
 fn a_partial_fix_raises_the_bar_for_the_next_and_is_never_fixed_itself() {
     let series = Series::of("a, a, a, a");
+
+    // Only one replay fails. The search for a second failure ends at 12 replays, which is twice the minimum of passes.
     let half = series.retest("half", |_, replay| if replay == 5 { "a" } else { "" });
     assert_eq!(
         (statuses(&half), replays(&half)),
@@ -263,6 +276,7 @@ fn a_retest_before_the_fix_measures_the_rate_of_a_single_failure() {
 
 #[test]
 fn the_old_code_is_played_once_until_its_rate_is_known_or_useless() {
+    // The series; the replays of the old code; how many the first measurement takes; the status after a fix.
     let rows: [(&str, Code, usize, Status, &str); 6] = [
         ("a, , , ", |_, _| "a", 4, Fixed, "four failed replays replace the other seeds"),
         ("a, , , ", |_, replay| ["a", ""][replay % 2], 7, Fixed, "4 of 7 take more passes"),
@@ -273,6 +287,7 @@ fn the_old_code_is_played_once_until_its_rate_is_known_or_useless() {
     ];
     for (runs, code, count, expected, why) in rows {
         let series = Series::of(runs);
+        // The second measurement finds the replays of the first, and adds none.
         assert_eq!([series.measure(code), series.measure(code)], [count, 0], "{why}");
         let statuses = statuses(&series.retest("new", |_, _| ""));
         assert!(statuses.iter().all(|status| *status == expected), "{why}");
@@ -294,6 +309,7 @@ fn a_copy_that_never_has_the_failure_says_nothing_about_the_old_code() {
 #[test]
 fn a_missed_write_neither_accuses_a_loss_nor_goes_unreported() {
     let series = Series::of("lost-write, lost-write, lost-write, lost-write");
+    // The missed write may be the loss or another bug. So the loss is not fixed for sure, and the write is reported.
     let retest = series.retest("new", |_, replay| if replay == 4 { "missed-write" } else { "" });
     assert_eq!((statuses(&retest), retest.also_found.len()), (vec![Unknown], 1));
 }
@@ -307,6 +323,7 @@ fn a_loss_in_the_replay_of_another_run_is_not_dropped() {
 
 #[test]
 fn a_measurement_ends_although_one_run_cannot_be_replayed() {
+    // Two of 20 runs have failed, and only the first has a copy of its code.
     let series = Series::of(&format!("a, a{}", ",".repeat(18)));
     let has_copy = |run: &scope::FailedRun| run.past.folder.name() == "0";
     let old = series.on("new").of_old_code(|run| has_copy(run).then(|| "old".to_owned()));
@@ -317,6 +334,7 @@ fn a_measurement_ends_although_one_run_cannot_be_replayed() {
 #[test]
 fn a_shrunk_schedule_supplies_the_passes_and_the_own_plan_must_pass_too() {
     let remains = "the shrunk failure went from 10 of 10 to 0 of 6; another loss remains";
+    // Run 0 is the own plan of the failed run. The other original is the shrunk schedule.
     let rows: [(Code, Status, bool, &str); 4] = [
         (|_, _| "", Fixed, false, "both pass"),
         (|run, _| if run == 0 { "lost-write" } else { "" }, NotFixed, true, "a second bug remains"),
@@ -337,6 +355,7 @@ fn a_shrunk_schedule_supplies_the_passes_and_the_own_plan_must_pass_too() {
 
 #[test]
 fn a_run_without_an_excluded_class_must_still_fail_on_the_old_code() {
+    // These are the replays of the old code, in which run 0 has no pauses. On the new code, all replays pass.
     let rows: [(Code, Status, &str); 2] = [
         (|_, _| "a", Fixed, "the failure needs no pause"),
         (|run, _| if run == 0 { "" } else { "a" }, Unknown, "the first run's failure needed it"),
@@ -363,6 +382,7 @@ fn a_replay_that_ends_early_is_no_pass_at_full_length() {
 
 #[test]
 fn crash_states_that_start_replace_a_rate_but_not_the_replays() {
+    // The first column says whether the new server starts on the crash states that ended the old one.
     let rows: [(bool, Code, Status, &str); 3] = [
         (true, |_, _| "", Fixed, "the states and the replays pass"),
         (true, |_, _| "a", NotFixed, "the state did not stand for the failure"),
@@ -382,6 +402,7 @@ fn crash_states_that_start_replace_a_rate_but_not_the_replays() {
 fn luck_rarely_fixes_a_failure_of_a_series() {
     const SERIES: u64 = 300;
 
+    // The retested code still has the bug, so every `Fixed` is wrong. That may happen in at most 1 % of the series.
     for (has_copy, percentages) in [(false, [0, 5, 10, 25]), (true, [0, 10, 30, 60])] {
         let mut fixed = 0;
         for seed in 0..SERIES {
@@ -404,6 +425,7 @@ fn luck_rarely_fixes_a_failure_of_a_series() {
 fn a_replay_whose_data_has_left_the_simulated_disk_does_not_pass() {
     let series = Series::of("a, a");
     let [original, replay] = [0, 1].map(|run| &series.scope.failed[run].past.folder);
+    // Returns whether the replay counts as a pass, if the failure came after a fault of this class.
     let passes = |class: &str| {
         let failure = Finding { faults_before: [class.to_owned()].into(), ..crash("a") };
         Work::read(original).shortfall(&failure, replay, &document("")).is_none()

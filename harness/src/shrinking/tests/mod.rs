@@ -18,6 +18,9 @@ fn calm_plan() -> runner::plans::Plan {
     RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap()
 }
 
+/// Returns a candidate on three nodes with one fault of each class, in this order.
+///
+/// The faults begin 100 ms apart, last for 50 ms, and hit the same follower.
 fn start(classes: &[&str]) -> Candidate {
     let entry = |(id, class): (u64, &&str)| Entry {
         id,
@@ -59,6 +62,7 @@ struct SimulatedBug {
 }
 
 impl SimulatedBug {
+    /// Returns a bug that shows with a chance of `percent` in each second of a run, from the fourth on.
     fn new(seed: u64, percent: u64) -> Self {
         let random = Random::new(seed, 0);
         Self {
@@ -136,6 +140,7 @@ impl Trials for SimulatedBug {
     }
 }
 
+/// Returns the candidates with which a search begins. Only the last has both a kill and a pause.
 fn starts() -> [Candidate; 3] {
     [
         start(&[]),
@@ -147,6 +152,7 @@ fn starts() -> [Candidate; 3] {
 #[test]
 fn exactly_what_a_certain_bug_needs_remains() {
     let Shrunk { confirmation, needs, .. } = SimulatedBug::new(0, 100).shrunk();
+    // The lightest load has too few clients for the bug. The next lightest has two keys.
     assert_eq!(confirmation.candidate.size(), "2 faults, 5 clients, 2 keys, 3 nodes");
     assert_eq!(confirmation.hits, 10, "every confirming run fails");
     assert_eq!(needs, ["kill", "pause"]);
@@ -176,6 +182,7 @@ fn a_bug_that_needs_no_fault_is_never_played_with_one() {
 
 #[test]
 fn a_bug_that_needs_faults_pays_one_short_run_whose_pass_proves_nothing() {
+    // The search gets both starts, and then only the one with faults.
     let [with, without] = [2, 1].map(|count| {
         let mut bug = SimulatedBug { is_tested: false, ..SimulatedBug::new(0, 100) };
         let shrunk = shrink(&starts_after_faults()[..count], &mut bug).unwrap().unwrap();
@@ -213,6 +220,7 @@ fn a_result_that_keeps_a_fault_names_the_runs_that_failed_without_one() {
 fn bounded_keys_stay_bounded() {
     let command = RunCommand::default().with("faults", "none").with("keys", 8);
     let start = Candidate::from_plan(&command.resolve(&mut Default::default()).unwrap());
+    // A run with one key would not keep the bound, so `least_keys` must be higher.
     let fewest = Candidate { keys: start.least_keys, ..start };
     let mut command = fewest.command("unused".as_ref());
     command.flags.remove("schedule");
@@ -229,6 +237,7 @@ fn the_keys_that_show_a_loss_are_kept() {
 #[test]
 fn only_the_setting_that_a_bug_needs_is_named() {
     let mut start = start(&["kill", "pause"]);
+    // Each drawn setting comes with its other value, if it has one. Only `sync=on` stops the simulated bug.
     let settings = [("size=1", Some("size=2")), ("sync=off", Some("sync=on")), ("--a=1", None)];
     for (word, other) in settings {
         start.fixed.arguments.push(word.to_owned());
@@ -246,6 +255,8 @@ fn some_part_of_a_script_keeps_the_needed_requests_until_only_they_remain() {
     let needed = [3, 17, 18, 40, 79].map(step);
     let mut candidate = start(&["kill"]);
     candidate.scripts = vec![Script { kind: String::new(), steps: (0..80).map(step).collect() }];
+
+    // Like the search, go on with the shortest part that fails. A part fails if it has all five needed requests.
     for _ in 0..16 {
         let parts = super::requests::with_parts(&candidate).unwrap().scripts.into_iter();
         let failed = parts.filter(|part| needed.iter().all(|step| part.steps.contains(step)));
@@ -271,6 +282,7 @@ fn each_part_of_a_load_is_dropped_by_itself() {
     let parts = |variant: &Variant| {
         variant.candidate.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
     };
+    // The first three variants have fewer nodes or fewer clients.
     let left = Vec::from_iter(candidate.plainer().iter().skip(3).take(3).map(parts));
     assert_eq!(
         left,
@@ -305,6 +317,7 @@ fn a_confirmation_ends_when_it_cannot_succeed() {
 
 #[test]
 fn a_race_waits_for_a_larger_reduction_but_not_for_a_likelier_start() {
+    // In each race, the second of three trials is accepted with two hits. The first has no hit, and `earlier_misses`.
     let is_over = |earlier_misses, variant: &dyn Fn() -> Variant| {
         let trial = |hits, misses| Trial { hits, misses, ..Trial::new(Goal::Search, variant()) };
         is_over(&[trial(0, earlier_misses), trial(2, 0), trial(0, 0)])
@@ -326,6 +339,8 @@ fn a_race_waits_for_a_larger_reduction_but_not_for_a_likelier_start() {
 
 #[test]
 fn one_failure_is_enough_in_the_first_round_or_in_a_long_run_of_a_start() {
+    // A round has one fault, so `most_faults` counts the rounds until the failure. A start has no `change`.
+    // A run is long from 20 s on.
     for (change, time, most_faults, expected) in
         [("", 8, 1, true), ("", 8, 2, false), ("", 30, 9, true), ("without pause", 30, 9, false)]
     {
@@ -339,6 +354,7 @@ fn one_failure_is_enough_in_the_first_round_or_in_a_long_run_of_a_start() {
 fn a_failure_that_shows_at_once_is_shrunk_in_few_short_runs() {
     let mut bug = SimulatedBug::new(0, 100);
     let shrunk = shrink(&[start(&["kill", "pause"])], &mut bug).unwrap().unwrap();
+    // A failing run takes 4 s, so the ten confirming runs alone take 40 s of this.
     assert!(shrunk.is_complete() && bug.spent <= 110, "{} s", bug.spent);
 }
 
@@ -361,11 +377,13 @@ fn a_round_has_no_idle_time_that_its_faults_do_not_need() {
     for (entry, time) in spread.faults.iter_mut().zip([300, 3450, 6550]) {
         entry.trigger = Trigger::At { time: Duration::from_millis(time) };
     }
+
     assert_eq!(
         starts(spread.without_class("slow").candidate),
         [300, 3450],
         "the last fault moves up into the place of the removed one"
     );
+    // Each fault now begins 1 s after the one before it has healed.
     assert_eq!(
         starts(spread.hurried()),
         [300, 1450, 2550],
@@ -396,6 +414,8 @@ fn the_search_widens_to_the_earlier_faults_that_stopped_or_cut_off_a_node() {
     };
     let receipts = Vec::from_iter((1..).zip(classes).map(receipt));
     let ids = |entries: &Vec<Entry>| Vec::from_iter(entries.iter().map(|entry| entry.id));
+
+    // The ids count from 1. The first schedule has the last 4 outages, and the second has up to 16.
     let widened = super::episodes::outages(&calm_plan(), &receipts, &[]);
     assert_eq!(
         Vec::from_iter(widened.iter().map(ids)),
@@ -473,6 +493,7 @@ fn a_rare_bug_gets_runs_that_are_long_enough_and_no_false_cause() {
 
 #[test]
 fn steps_refer_to_each_other_after_a_fault_is_removed() {
+    // Steps 1 to 3 come before the faults, so the pause is step 4. It begins after one election timeout of 300 ms.
     let smaller = start(&["slow", "pause", "kill"]).without_class("slow").candidate;
     let steps: Vec<String> = smaller.faults.iter().map(|entry| fault(entry, 5)).collect();
     assert_eq!(
@@ -549,6 +570,7 @@ fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
 #[test]
 fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
     let earlier = tempfile::NamedTempFile::new().unwrap();
+    // Returns the result after so many confirming runs, all of which failed. The schedule would be written to `path`.
     let result = |runs, path: &std::path::Path| {
         let trial = Trial { hits: runs, ..Trial::new(Goal::Confirm, start(&[]).into()) };
         super::publish::result(&trial, path, Ending::OutOfBudget)
@@ -561,6 +583,7 @@ fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
 
 #[test]
 fn the_faults_of_a_burst_are_delayed_only_as_far_as_the_claims_need() {
+    // Returns when the faults begin, in milliseconds, if the system claims to survive `crash` nodes that are down.
     let starts = |crash| {
         let mut entries = [(0, "kill"), (300, "kill"), (310, "snapshot")].map(|(ms, class)| {
             let entry = serde_json::json!({"id": ms + 1, "fault": class, "trigger": {"at": {"ms": ms}},
@@ -573,6 +596,7 @@ fn the_faults_of_a_burst_are_delayed_only_as_far_as_the_claims_need() {
         });
         entries.map(|entry| entry.trigger.earliest().as_millis())
     };
+
     assert_eq!(starts(3), [0, 300, 310], "three nodes may be down at once, so nothing moves");
     assert_eq!(
         starts(1),

@@ -29,6 +29,7 @@ fn every_advised_command_is_accepted() {
     let mut count = 0;
     for found in Regex::new("`(harness [^`]+)`").unwrap().captures_iter(&code) {
         let line = found[1].replace("ADDRESS", "127.0.0.1:7104");
+        // Most arguments accept a number, so a number stands for every other placeholder.
         let line = placeholder.replace_all(&line, "4");
         let parsed = args::parse(line.split(' ').map(OsString::from));
         let cli = parsed.unwrap_or_else(|failure| panic!("`{}`: {failure}", &found[1]));
@@ -37,5 +38,7 @@ fn every_advised_command_is_accepted() {
         }
         count += 1;
     }
+
+    // The test must not pass only because the pattern finds nothing.
     assert!(count >= 15, "only {count} commands were found");
 }

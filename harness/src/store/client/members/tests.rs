@@ -42,6 +42,7 @@ const REPLACE: Goal = Goal::Replace { old: 3, new: 4, address: None };
 
 #[test]
 fn a_replacement_continues_from_every_stage() {
+    // Node 4 replaces the dead node 3. It is added at the old address, catches up, and then takes over the vote.
     for (letters, expected) in [
         ("vvV", NextAction::Prepare(LeaderRequest::AddLearner(4, address(3)))),
         ("vvVL", NextAction::CatchUp(4)),
@@ -106,6 +107,8 @@ fn no_change_leaves_the_voters_without_a_live_majority() {
             changes += 1;
         }
     }
+
+    // The test must not pass only because every change is refused.
     assert!(changes > 10_000, "{changes}");
 }
 
@@ -113,6 +116,7 @@ fn no_change_leaves_the_voters_without_a_live_majority() {
 fn a_member_counts_only_if_it_answered_after_the_command_began() {
     let mut view = view("vvv");
     view.members[2].silent = Some(Duration::from_millis(300));
+    // Without node 2, the quorum needs node 3. `elapsed` is how long the command has run.
     let after =
         |elapsed| Goal::Remove(2).next_step(LeaderView { elapsed, ..LeaderView::new(&view) });
     assert!(
@@ -153,6 +157,7 @@ fn nothing_is_done_while_a_change_is_in_progress() {
 fn a_new_node_gets_the_settings_of_the_leader_and_the_addresses_of_the_old_node() {
     let mut view =
         NodeView { cluster: 77, shards: Some(4), lease_drift_ppm: Some(500), ..view("vvV") };
+    // The old node is node 3, at index 2.
     view.members[2].client = Some(([127, 0, 0, 1], 7003).into());
     let args = NewNodeArgs { data: None, listen_client: None };
     assert_eq!(
@@ -168,6 +173,7 @@ fn with_shards_a_removal_waits_until_a_voter_answers_or_counts_as_silent() {
     let mut view = NodeView { shards: Some(4), ..view("vvvvv") };
     // Node 2 has answered since the command began, has not answered yet, or counts as silent.
     for (silent_ms, waits) in [(10, false), (500, true), (5000, false)] {
+        // The command began 100 ms ago. A node counts as silent after two election timeouts, which are 2 s.
         view.members[1].silent = Some(Duration::from_millis(silent_ms));
         let leader = LeaderView { elapsed: Duration::from_millis(100), ..LeaderView::new(&view) };
         assert_eq!(matches!(Goal::Remove(3).next_step(leader), NextAction::Blocked(_)), waits);
