@@ -72,6 +72,7 @@ fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Fails and lists every place where one of `words` appears in shipped code under the `folders`, which spaces separate.
+/// Skips the files whose paths begin with an item of `except`. `why` is the message of the failure.
 fn forbid(folders: &str, words: &[&str], except: &[&str], why: &str) {
     let mut found = Vec::new();
     for (path, text) in folders.split(' ').flat_map(sources) {
@@ -360,6 +361,7 @@ fn the_parts_of_the_program_depend_in_one_direction() {
                 [parts, &["lib.rs", "main.rs", "systems.rs"]].concat().contains(&entry.as_str());
             assert!(is_known, "{entry} must be in one of the parts of {name}");
         }
+
         for (index, part) in parts.iter().enumerate() {
             let later =
                 Vec::from_iter(parts[index + 1..].iter().map(|module| format!("crate::{module}")));
@@ -385,6 +387,7 @@ fn neither_wing_depends_on_the_other() {
         "mechanisms",
     ];
 
+    // Each row is a crate, and the words that its manifest must not contain.
     for (name, absent) in [
         ("records", &[&running[..], &["reader"]].concat()[..]),
         ("reader", &running),
@@ -433,6 +436,7 @@ fn the_traced_paths_point_at_what_is_there() {
     let mut functions = 0;
     for line in page.lines() {
         let mut file: Option<(&str, String)> = None;
+        // Every second piece is a code span. A function belongs to the last file that its line has named.
         for token in line.split('`').skip(1).step_by(2) {
             if token.ends_with(".rs") {
                 let place = ["", "cluster/src/", "cluster/"].map(|at| root().join(at).join(token));

@@ -46,6 +46,7 @@ enum When {
 const LIST: &str = "start = ['SERVER', '{data}', 'HOW', 'WHEN']";
 const SHELL: &str = "start = 'SERVER $HARNESS_DATA HOW WHEN; echo ended'";
 const PIPE: &str = "start = 'SERVER $HARNESS_DATA HOW WHEN 2>&1 | tee /dev/null'";
+/// The exit codes of `Cleanly` (0), `Exception` and `Sanitizer` (1), and `Error` (3).
 const RESTART_ON: &str = "\nrestart_on = [0, 1, 3]";
 
 /// Each way to end, with the words by which a run that does not pass must name it.
@@ -67,7 +68,10 @@ const VERDICTS: [(When, &str, &str); 5] = [
     (When::CrashState, ALL_INVALID, RESTARTED),
 ];
 const ALL_INVALID: &str = "invalid invalid invalid invalid invalid invalid";
+/// A listed exit is allowed, but one after an uncaught exception leaves a doubt. A panic, a signal and the report of a
+/// sanitizer are crashes, whatever `restart_on` lists.
 const RESTARTED: &str = "valid valid unknown invalid invalid invalid";
+/// A server that was asked to stop may exit with an error. It must not panic, get SIGSEGV or leak.
 const STOPPED: &str = "valid valid valid invalid invalid invalid";
 
 const SYSTEM: &str = "name = 'store'\nabout = 'a store'\nnodes = 1\nports.client = 8000\n\

@@ -94,11 +94,14 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
         let mut checks = document["checks"].as_array().unwrap().iter();
         checks.find(|check| check["name"] == "restores").unwrap().clone()
     };
+
     let check = restores(
         "run --quiet --json --workload append --schedule my.toml --nodes 3 --min-time 1s --clients 6 --rate 200",
     );
     assert_eq!(check["verdict"], "valid", "{check}");
     assert_eq!(restores("check --json results/latest"), check);
+
+    // The restored clusters leave no files in the run folder.
     let files = std::fs::read_dir(place.directory.path().join("results/latest")).unwrap().flatten();
     assert!(
         !files.into_iter().any(|file| file.file_name().to_string_lossy().starts_with("restore"))
@@ -107,6 +110,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
 
 #[test]
 fn a_restore_is_refused_if_its_state_cannot_be_compared() {
+    // The error lists the workloads whose state can be compared, and `bank` is not among them.
     let left = Place::new().harness("run --faults restore --workload bank");
     assert!(left.code != 0 && left.stderr.contains("`rw-register`"), "{left:?}");
 }

@@ -26,6 +26,7 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
     assert_eq!(archive.wait(), Some(0));
 
     let whole = std::fs::read(place.directory.path().join("archive")).unwrap();
+    // This copy lacks the last byte.
     place.file("cut", &whole[..whole.len() - 1]);
     // Exit code 1 means a damaged backup, 254 a wrong command, and 255 an error of the environment.
     for (words, code, expected) in [

@@ -4,6 +4,7 @@
 use crate::command::{Left, Place};
 
 /// Expects one line that starts with `error: `, followed only by hints.
+/// The line must contain `says`, and one of the hints `hint`. An empty `hint` demands none.
 fn refused(left: &Left, code: i32, says: &str, hint: &str) {
     assert_eq!(left.code, code, "{left:?}");
     assert_eq!(left.stdout, "", "{left:?}");
@@ -114,6 +115,7 @@ fn the_former_name_of_timeout_still_works() {
         assert!(left.stderr.contains("`--timeout 0s` is out of range"), "{left:?}");
     }
 
+    // Only the long help mentions the former name.
     assert!(place.harness("run --help").stdout.contains("--attempt"));
     assert!(!place.harness("run -h").stdout.contains("--attempt"));
 }
@@ -121,6 +123,7 @@ fn the_former_name_of_timeout_still_works() {
 #[test]
 fn a_results_folder_that_cannot_be_written() {
     let place = Place::new();
+    // A file is where the folder should be. That is an error of the environment (255), and not of the command (254).
     place.file("occupied", "a file");
     let left = place.harness("run --quiet --time 1s --results occupied");
     refused(&left, 255, "cannot create occupied", "--results DIR");
@@ -143,6 +146,7 @@ fn histories() {
         r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"read","key":"a","value":null}"#;
     place.file("empty", "");
     place.file("binary", [0_u8, 159, 146, 150, 10, 255, 254, 0]);
+    // The cut line is not the last one, so a killed writer cannot explain it.
     place.file("truncated", format!("{header}{}\n{invoke}\n", &invoke[..40]));
     place.file("text", "hello\nworld\n");
     place.file("future", "{\"history\":99,\"workload\":\"kv\"}\n");

@@ -163,6 +163,8 @@ fn certificates_can_be_replayed_by_anybody() {
         let replayed = replay(&text, &place.read("c.jsonl"));
         assert_eq!(replayed, Ok(()), "seed {seed}\n{text}\n{}", place.read("c.jsonl"));
     }
+
+    // The test proves little unless the histories often had these special cases.
     assert!(unknown > 100 && deletes > 100 && mismatches > 100, "{unknown} {deletes} {mismatches}");
 }
 
@@ -176,6 +178,7 @@ fn the_replayer_refuses_what_is_not_a_certificate() {
     let good = place.read("c.jsonl");
     assert_eq!(replay(&text, &good), Ok(()));
 
+    // The order lists the indices of the invocations: 0 writes 3, 2 writes 7, and 4 reads 7.
     for (from, to, what) in [
         ("[0,2,4]", "[2,0,4]", "swapped, against the order of time"),
         ("[0,2,4]", "[0,4,2]", "swapped, so that an answer is wrong"),
@@ -210,6 +213,7 @@ fn a_history_that_is_not_valid_leaves_no_certificate_behind() {
     assert_eq!(place.harness("check good.jsonl --certificate c.jsonl").code, 0);
     assert!(there());
 
+    // An invalid history also removes the certificate of the earlier check.
     assert_eq!(place.harness("check bad.jsonl --certificate c.jsonl").code, 1);
     assert!(!there(), "it would look like one of the history that was judged last");
 }
@@ -220,6 +224,7 @@ fn a_certificate_never_takes_the_place_of_something_else() {
     for (name, output) in [("good.jsonl", "7"), ("bad.jsonl", "3")] {
         let text = read_after_two_writes(output);
         place.file(name, &text);
+        // The certificate would overwrite the history itself.
         let left = place.harness(&format!("check {name} --certificate {name}"));
         assert_eq!((left.code, left.stdout.as_str()), (254, ""), "{left:?}");
         assert!(left.stderr.contains("already exists and is not a certificate"), "{left:?}");
@@ -240,6 +245,7 @@ fn a_certificate_is_written_to_a_file() {
 fn a_certificate_that_cannot_be_written_does_not_hide_the_verdict() {
     let place = Place::new();
     place.file("h.jsonl", read_after_two_writes("7"));
+    // The first file cannot be created, and every write to the second fails.
     for path in ["nowhere/c.jsonl", "/dev/full"] {
         let left = place.harness(&format!("check h.jsonl --certificate {path}"));
         assert_eq!(left.code, 255, "{left:?}");

@@ -4,6 +4,7 @@ use crate::command::Place;
 use std::fmt::Write;
 
 /// Returns a history of key `a`. Each operation is (process, function, input, outcome, output, start, end).
+/// Times are in milliseconds. The outcome `fail` is a refused compare-and-set, and `open` never completes.
 pub(crate) fn history(operations: &[(u64, &str, &str, &str, &str, u64, u64)]) -> String {
     let mut events = Vec::new();
     for (process, f, input, end, output, from, to) in operations {
@@ -24,6 +25,7 @@ pub(crate) fn history(operations: &[(u64, &str, &str, &str, &str, u64, u64)]) ->
 }
 
 /// Returns a history that writes 3, then writes 7, and then reads `output`.
+/// No operations overlap, so a read of 7 is valid, and a read of 3 is stale.
 pub(crate) fn read_after_two_writes(output: &str) -> String {
     history(&[
         (0, "write", "3", "ok", "3", 0, 14),
@@ -52,6 +54,7 @@ fn an_invalid_history_shows_its_proof() {
     for part in ["     INVALID register", "Counterexample: ", "c2 → n3", "read → 3", "✗"] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
     }
+
     let dumb = place.harness("check h.jsonl --workload kv");
     assert_eq!(dumb.code, 1, "a register is one key of kv: {dumb:?}");
 }
@@ -64,10 +67,14 @@ fn what_was_left_out_or_shows_nothing_does_not_pass() {
     let whole = read_after_two_writes("3");
     place.file("h.jsonl", whole.trim_end());
     assert_eq!(place.harness("check h.jsonl").code, 1, "only the newline is missing");
+
+    // The cut line is the answer of the stale read, so the rest shows no violation.
     place.file("torn.jsonl", &whole[..whole.len() - 9]);
     let left = place.harness("check torn.jsonl");
     assert_eq!(left.code, 2, "{left:?}");
     assert!(left.stdout.contains("the last line was not judged"), "{}", left.stdout);
+
+    // The only operation never completes.
     place.file("open.jsonl", history(&[(0, "write", "3", "open", "", 0, 0)]));
     let left = place.harness("check open.jsonl");
     assert_eq!(left.code, 2, "{left:?}");
@@ -149,6 +156,7 @@ fn a_valid_history_is_told_which_answer_it_lacks() {
 #[test]
 fn too_little_is_unknown() {
     let place = Place::new();
+    // A header without any operation.
     place.file("header.jsonl", "{\"history\":1,\"workload\":\"kv\"}\n");
     let left = place.harness("check header.jsonl");
     assert_eq!(left.code, 2, "{left:?}");
@@ -159,6 +167,7 @@ fn too_little_is_unknown() {
 fn a_torn_last_line_is_left_out_with_a_warning() {
     let place = Place::new();
     let whole = read_after_two_writes("7");
+    // The cut is within the last line. That line might have been wrong, so the verdict is unknown (2).
     place.file("h.jsonl", &whole[..whole.len() - 9]);
     let left = place.harness("check h.jsonl");
     assert_eq!(left.code, 2, "{left:?}");
@@ -212,6 +221,7 @@ fn nobody_is_accused_on_an_assumption() {
         )
     };
 
+    // No operation writes 4, so the read is right only if 4 is the initial value.
     let register = [operation(0, "read", "nil", "4"), operation(1, "cas", "[4 6]", "[4 6]")];
     place.file("register.edn", register.concat());
     let left = place.harness("check register.edn");
@@ -244,6 +254,7 @@ fn nobody_is_accused_on_an_assumption() {
 #[test]
 fn reading_stops_at_the_memory_limit() {
     let place = Place::new();
+    // 3,000 values of 10 kB are 30 MB, far above the limit of 4 MiB.
     let value = "x".repeat(10_000);
     let event = |n| {
         format!(
@@ -269,6 +280,8 @@ fn a_check_does_not_abort_at_a_memory_limit_of_the_process() {
         format!("{{:type :invoke :f :write :process 0 :value [{}]}}", "1 ".repeat(8 << 20)),
     );
 
+    // `ulimit -d` limits the memory of the process. The check may end as unknown (2) or with an error (255), but an
+    // abort would leave no exit code.
     for (file, kibibytes, codes, why) in [
         ("long.csv", 110_000, &[2][..], "the check sees the limit coming"),
         ("wide.edn", 100_000, &[2, 255], "one operation may need all memory at once"),

@@ -65,6 +65,7 @@ fn refused(left: &Left, says: &str) {
 #[test]
 fn every_form_is_known_by_its_content_and_by_its_name() {
     let place = Place::new();
+    // The read of 7 is valid, and that of 3 is stale.
     for (output, code) in [("7", 0), ("3", 1)] {
         for (format, text) in forms(output) {
             // The file name does not reveal the format.
@@ -73,6 +74,7 @@ fn every_form_is_known_by_its_content_and_by_its_name() {
             assert_eq!(left.code, code, "{format}: {left:?}");
 
             let named = place.harness(&format!("check history --format {format}"));
+            // The flag reappears in the commands that the output suggests. Nothing else may differ.
             let stdout = named.stdout.replace(&format!(" --format={format}"), "");
             assert_eq!((named.code, stdout), (code, left.stdout), "{format}");
 
@@ -116,6 +118,7 @@ fn compressed_standard_input_is_read_too() {
     assert_eq!(left.code, 1, "{left:?}");
     let document: serde_json::Value = serde_json::from_str(&left.stdout).unwrap();
     assert_eq!(document["run"], "standard input");
+
     refused(&place.harness_reading("check -", b""), "standard input is not a history: the history");
     refused(
         &place.harness_reading("check -", b"?"),
@@ -149,6 +152,7 @@ fn the_folder_of_a_jepsen_run_is_judged_by_its_history() {
 fn what_windows_programs_save_is_read() {
     let place = Place::new();
     for (format, text) in forms("7") {
+        // A byte order mark, CRLF and UTF-16.
         let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         place.file("wide", wide);
@@ -159,6 +163,7 @@ fn what_windows_programs_save_is_read() {
 #[test]
 fn another_form_of_a_history_is_named_with_what_to_do() {
     let place = Place::new();
+    // The form at index 2 is `txt`, whose cells are separated by tabs.
     place.file("h.csv", forms("7")[2].1.replace('\t', ";"));
     let left = place.harness("check h.csv");
     refused(&left, "h.csv has semicolons between its cells (line 1)");
@@ -168,6 +173,7 @@ fn another_form_of_a_history_is_named_with_what_to_do() {
 #[test]
 fn keys_within_values_are_taken_apart_when_told() {
     let place = Place::new();
+    // Each value is a pair of a key and a value: 5 is written to key 1, and key 2 is read as empty.
     let text = "{:process 0, :type :invoke, :f :write, :value [1 5]}
 {:process 0, :type :ok, :f :write, :value [1 5]}
 {:process 0, :type :invoke, :f :read, :value [2 nil]}
@@ -179,6 +185,8 @@ fn keys_within_values_are_taken_apart_when_told() {
     assert_eq!(left.code, 0, "{left:?}");
     let document: serde_json::Value = serde_json::from_str(&left.stdout).unwrap();
     assert_eq!(document["checks"][0]["keys"], 2, "{left:?}");
+
+    // The native format has a field for the key, so the flag makes no sense there.
     place.file("h.jsonl", read_after_two_writes("7"));
     let left = place.harness("check h.jsonl --independent");
     refused(&left, "h.jsonl is in the native format");
@@ -194,6 +202,7 @@ fn what_the_caller_says_is_believed() {
         )
     };
 
+    // The only operation is a read of 0, which fits a register as well as a counter.
     place.file("h.edn", read("read", "0"));
     refused(&place.harness("check h.edn"), "cannot determine the workload");
     assert_eq!(place.harness("check h.edn --workload register").code, 2, "it may have been 0");
@@ -231,9 +240,11 @@ fn a_notation_neither_accuses_nor_hides() {
 #[test]
 fn an_export_warns_on_standard_error() {
     let place = Place::new();
+    // The form at index 1 is `edn`.
     place.file("h", &forms("7")[1].1);
     let left = place.harness("report h --initial 0 --as edn -o -");
     assert!(left.stderr.contains("warning: EDN has no initial value"), "{left:?}");
+    // Standard output is still a history, so the warning did not get into it.
     assert_eq!(place.harness_reading("check -", left.stdout.as_bytes()).code, 0);
 }
 
@@ -245,9 +256,11 @@ fn what_is_no_history_is_refused() {
     place.file("empty", "");
     place.file("empty.gz", gzip(""));
     place.file("blank", "\n\n  \n");
+    // UTF-16 without a byte order mark.
     place.file("wide", "{\0:\0p\0");
     place.file("noise", &noise);
     place.file("prose", "It was the best of times.\nIt was the worst of times.\n");
+    // These two bytes begin every gzip file.
     place.file("noise.gz", [&[0x1f, 0x8b][..], &noise].concat());
     place.file("header-only.gz", [0x1f, 0x8b]);
     place.file(
@@ -281,6 +294,7 @@ fn a_compressed_history_that_was_cut_is_refused() {
         forms("7").into_iter().filter(|(format, _)| ["jsonl", "edn"].contains(format))
     {
         let whole = gzip(&text);
+        // The first two bytes are needed to recognize gzip.
         for kept in (2..whole.len()).step_by(9).chain([whole.len() - 1]) {
             place.file("cut.gz", &whole[..kept]);
             let left = place.harness("check cut.gz");
@@ -353,6 +367,7 @@ fn a_budget_that_ends_says_which_and_how_far_it_came() {
 #[test]
 fn a_verdict_that_cannot_be_written_is_no_success() {
     let place = Place::new();
+    // Every write to `/dev/full` fails. The valid history then ends with an error (255), and the invalid one with 1.
     for (output, code) in [("7", 255), ("3", 1)] {
         place.file("h.jsonl", read_after_two_writes(output));
         for words in ["check h.jsonl --json", "check h.jsonl"] {
@@ -366,6 +381,7 @@ fn a_verdict_that_cannot_be_written_is_no_success() {
 #[test]
 fn one_record_for_each_operation_is_judged() {
     let place = Place::new();
+    // Each case is the status, the start and the end of the write of 7. The read of 3 lasts from 5 to 6.
     for (second_write, code, why) in [
         ("ok,3,4", 1, "7 replaced 3 before the read began"),
         ("ok,3,5", 1, "the write ends as the read begins, and one client makes both"),

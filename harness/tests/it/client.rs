@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 fn keys_are_written_read_and_watched() {
     let place = Place::new();
     let (_node, client) = single_node(&place, "--data data");
+    // The rows build on each other. Exit code 1 means a refusal or a missing key, and 254 a wrong command.
     for (words, code, expected) in [
         ("put a -1", 0, "ok, revision "),
         ("get a", 0, "-1\n"),
@@ -30,6 +31,7 @@ fn keys_are_written_read_and_watched() {
         );
     }
 
+    // The watch repeats the past from revision 1, and `a` is a prefix, so it also sees the new key `ab`.
     let watch = Background::start(&place, &format!("{client} watch a --from 1"));
     place.harness(&format!("{client} put ab 3"));
     for expected in ["a = -1 ", "a deleted ", "ab = 3 "] {
@@ -42,6 +44,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
     let place = Place::new();
     let (_node, client) = single_node(&place, "--data data");
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    // The new member has this address, where no node ever answers.
     let add = format!("members add 2 {}", silent.local_addr().unwrap());
     // A command of a CI service, control characters and a quote must all survive as a value.
     let odd = "##[a]\u{1b}\u{9b}\u{202e}\"";
@@ -55,6 +58,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
         ("txn delete a get a", 0, "/reads/0/value", json!(null)),
         ("status", 0, "/nodes/0/role", json!("leader")),
         ("snapshot", 0, "/nodes/0/id", json!(1)),
+        // Node 1 already leads.
         ("transfer 1", 0, "/changed", json!(false)),
         (&add, 0, "/changed", json!(true)),
         // The same command again has nothing to do.
@@ -72,6 +76,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
         assert_eq!(answer.pointer(field), Some(&expected), "{words}: {left:?}");
     }
 
+    // These commands print a stream of lines, so only the first one is read.
     for (words, field, expected) in [
         ("watch a --from 1", "value", odd),
         ("lock door --ttl 10m", "state", "held"),
@@ -148,6 +153,7 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
     let second = lock();
     assert_eq!(write(&old), 0, "the first client holds the lock");
 
+    // The first client releases the lock as it ends.
     first.signal(Signal::SIGINT);
     assert_eq!(
         [write(&token(&second)), write(&old)],

@@ -43,6 +43,7 @@ pub(crate) struct Place {
 /// The output and exit code of a command.
 #[derive(Debug)]
 pub(crate) struct Left {
+    /// 0 is valid, 1 invalid, 2 unknown, 254 a wrong command or input, and 255 an error of the environment.
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,

@@ -58,6 +58,7 @@ fn docker(words: &str) -> Option<String> {
 }
 
 impl Fixture {
+    /// `others` are further services of the file, and `nodes` is the list of the services that are nodes.
     fn new(others: &str, nodes: &str) -> Option<Self> {
         if !has_root("the test looks into the volumes of containers") {
             return None;
@@ -152,6 +153,7 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         ["up\n", "up\nup\n"]
     );
 
+    // `init` tries to write to the user's folder, and prints its password.
     assert!(read("containers/init-1.log").contains("Read-only file system"));
     assert!(read("containers/init-1.log").contains("[masked PASSWORD]"));
     assert!(!read("containers/override.json").contains("hunter2"));
@@ -193,6 +195,7 @@ fn nothing_is_left_after_sigkill_with_a_paused_container_on_a_simulated_disk() {
     if said.contains("does not see the mounts") {
         return skip_without("docker", "the engine is in another mount namespace");
     }
+    // Before the kill, the simulated disk was mounted, if this machine allows one.
     assert_eq!(before.expect(&said).contains("fuse"), has_disks);
     assert!(comes_true(|| fixture.left_behind().is_empty()), "{}", fixture.left_behind());
 }

@@ -35,6 +35,7 @@ fn states_check(verdict: &str) -> Value {
 
 #[test]
 fn a_state_that_fails_ends_the_run_and_is_kept() {
+    // How the server fails on the state, and what the check then says: it aborts, loses its data, or survives a panic.
     let cases = [
         ("echo fatal: half; kill -ABRT $$", "(SIGABRT)"),
         (r#"rm -r "$2"/*"#, "trial.jsonl"),
@@ -46,6 +47,8 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
         let check = states_check(&place.read("results/latest/verdict.json"));
         assert!(left.code == 1 && check.to_string().contains(sign), "{left:?}");
         assert_eq!(states_check(&place.harness("check results/latest --json").stdout), check);
+
+        // The read fails unless the files of the state were kept.
         place.read("results/latest/crash-state/nodes/n1/data/snap/state.tmp");
         assert!(
             place.read("results/latest/crash-state/command").contains("crash-state/nodes/n1/data")
@@ -76,6 +79,7 @@ fn retest_starts_on_the_kept_files(place: &Place, reaction: &str) {
 
 #[test]
 fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
+    // The server has two errors, for a snapshot file with and without content. `date` makes each message unique.
     let reaction = r#"[ -s "$2/snap/state.tmp" ] && echo "fatal: full $(date +%N)" || echo "fatal: empty $(date +%N)"; exit 1"#;
     let Some(place) = system(1, reaction) else { return };
     let states = || place.read_so_far("results/latest/states.jsonl");
@@ -83,12 +87,14 @@ fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
     let is_past = |rest: &str| rest.matches("snap/state.tmp").count() > 3;
     place.harness_until(RUN, || states().splitn(3, r#""invalid""#).nth(2).is_some_and(is_past));
     assert_eq!(states().matches(r#""invalid""#).count(), 2, "{}", states());
+
     let check = states_check(&place.harness("check results/latest --json").stdout);
     let second = check["distinct_failures"][1]["headline"].as_str().unwrap();
     assert!(second.contains("crash-state-2/"), "{check}");
     let [first, second] = ["crash-state", "crash-state-2"].map(|folder| {
         place.read(&format!("results/latest/{folder}/nodes/n1/data/snap/state.tmp")).is_empty()
     });
+    // One kept state has the empty file, and the other has the file with content.
     assert_ne!(first, second);
 }
 
@@ -106,6 +112,7 @@ fn a_built_in_client_judges_states() {
 #[test]
 fn a_server_that_needs_other_files_or_its_peers_is_not_accused() {
     let call = r#"python3 -c 'import socket as s; [s.create_connection((n, 1)) for n in ("n1", "n2") if n != s.gethostname()]'"#;
+    // Before it exits, the first server writes outside its data folder, and the second calls its peers.
     let cases =
         [(1, r#"echo changed > "$3/canary""#, "unconfirmed"), (3, call, "its peers in vain")];
     side_by_side(cases, |(nodes, reaction, excuse)| {
@@ -113,6 +120,7 @@ fn a_server_that_needs_other_files_or_its_peers_is_not_accused() {
         let states = || place.read_so_far("results/latest/states.jsonl");
         place.harness_until(RUN, || states().contains(excuse) || states().contains("invalid"));
         assert!(!states().contains("invalid"), "{}", states());
+        // The write did not get out of the sandbox.
         assert_eq!(place.read_so_far("canary"), "");
     });
 }

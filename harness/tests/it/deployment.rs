@@ -149,6 +149,7 @@ async fn every_node_serves_every_operation() {
         let before = if node.0 == 1 { -1 } else { value - 1 };
         assert_eq!(eventually(&mut *pinned, read(key)).await, KvAnswer::Value(Some(before)));
         assert_eq!(eventually(&mut *pinned, cas(key, before, value)).await, KvAnswer::Swapped);
+        // The same swap fails now, because the first one has replaced `before`.
         assert_eq!(eventually(&mut *pinned, cas(key, before, value)).await, KvAnswer::Mismatch);
         assert_eq!(pinned.node(), Some(node));
     }
@@ -208,6 +209,7 @@ async fn a_paused_leader_is_seen_stopped_and_gone_around() {
 
     assert_eq!(deployment.pause(leader).unwrap().state, ProcessState::Stopped);
     let states = evidence::thread_states(cluster.process(leader));
+    // `T` is the kernel's letter for a stopped thread.
     assert!(states.iter().all(|state| *state == 'T'), "{states:?}");
     assert!(!deployment.live().contains(&leader));
     assert_eq!(eventually(&mut *client, write("k", 2)).await, KvAnswer::Done);
@@ -275,6 +277,7 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     );
 
     let after: u64 = deployment.nodes().into_iter().map(dialled).sum();
+    // Clients that retried without a pause would have dialled far more often.
     assert!(after - before < 100, "{} connections for three operations", after - before);
 }
 
@@ -286,12 +289,15 @@ async fn a_write_into_a_minority_is_unknown_and_may_happen() {
     let leader = cluster.leader().await;
     let mut pinned = cluster.client(Route::Node(leader));
     assert_eq!(eventually(&mut *pinned, write("k", 1)).await, KvAnswer::Done);
+
+    // With both followers paused, the leader has no quorum.
     let others: Vec<_> = deployment.nodes().into_iter().filter(|node| *node != leader).collect();
     for node in &others {
         deployment.pause(*node).unwrap();
     }
     let error: ClientError = pinned.call(&write("k", 2), DEADLINE).await.unwrap_err();
     assert_eq!(error.class, ErrorClass::Indefinite, "{error}");
+
     for node in others {
         deployment.resume(node).unwrap();
     }
@@ -306,6 +312,7 @@ fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
     let mut nodes = paths(folder.path(), 3);
     let file = folder.path().join("a file");
     std::fs::write(&file, "not a folder").unwrap();
+    // n3 cannot create its data folder below a file.
     nodes.get_mut(&NodeId(3)).unwrap().data = file.join("data");
 
     let Err(failure) = start(settings(nodes)) else { panic!("a folder inside a file") };
@@ -336,6 +343,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
         }
     }
 
+    // The end of one deployment must not affect the other.
     drop(fast.deployment);
     let mut client = slow.client(Route::Leader);
     assert_eq!(eventually(&mut *client, read("k")).await, KvAnswer::Value(Some(2)));
@@ -354,6 +362,7 @@ async fn peers_speak_through_relays_where_there_are_any() {
     let pairs = nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| Link::new(from, to)));
     let links: BTreeSet<Link> = pairs.filter(|link| link.from != link.to).collect();
     let rule = MessageRule { duplicate: 0.5, delay_ms: [0, 40], ..MessageRule::default() };
+    // 1 is the id of the fault, and 7 its seed.
     relays.begin(1, links.clone(), rule, 7);
 
     let mut client = cluster.client(Route::Leader);
@@ -369,6 +378,7 @@ async fn peers_speak_through_relays_where_there_are_any() {
         assert!(counts.duplicated > 0 && counts.delayed > 0, "{link}: {counts:?}");
     }
 
+    // Despite the duplicates and delays, every node answers with the last of the writes.
     for node in nodes {
         let mut pinned = cluster.client(Route::Node(node));
         assert_eq!(eventually(&mut *pinned, read("k")).await, KvAnswer::Value(Some(19)));

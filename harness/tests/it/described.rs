@@ -151,6 +151,7 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
     place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1 -- journal=wal");
     let verdict = place.latest("verdict.json");
     assert_eq!(find_check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
+    // The default faults have killed the server at least once.
     assert!(find_check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
     assert!(place.read("results/latest/history.jsonl").contains(r#""consistency":"serializable""#));
 }
@@ -179,6 +180,7 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     assert_eq!(plan["system"], "tiny.toml");
 
     // A replay uses the original file only if the current directory has none.
+    // Each copy is broken in another line, so the error shows which one was read.
     let run = fs::canonicalize(place.directory.path().join("results/latest")).unwrap();
     place.file("tiny.toml", "nonsense");
     let elsewhere = Place::new();
@@ -307,6 +309,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     let left = place.harness(
         "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --timeout 20s --seed 1 --faults none",
     );
+    // A broken client is no violation by the system, so the verdict is unknown.
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict = place.latest("verdict.json");
     assert_eq!(find_check(&verdict, "linearizable")["verdict"], "valid");
@@ -377,6 +380,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
         "run --system leaky.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --seed 1 --faults none",
     );
     assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
+    // The error names both nodes, and the peer port of n1, to which the socket leads.
     for part in ["past the proxies", "n1 (process ", "n2 (process ", "10.77.0.1:7000", "hint: "] {
         assert!(left.stderr.contains(part), "{part}: {}", left.stderr);
     }
@@ -387,6 +391,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
     );
 
     // The run is never judged later either, even if its history contains a clear violation.
+    // Here that is a read of 7, which no operation wrote.
     let history = place.read("results/latest/history.jsonl");
     let mut history = history.split_inclusive('\n').next().unwrap().to_owned();
     history.push_str(concat!(
@@ -470,6 +475,7 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
 fn a_node_that_does_not_listen_is_told_with_its_port_and_its_words() {
     let Some(place) = place_to_run() else { return };
     let tiny = place.read("tiny.toml");
+    // The node still listens on 7001, so the harness waits at the wrong port.
     let tiny = tiny.replace("client = 7001", "client = 7009").replace(
         r#"start = ["python3","#,
         r#"start = ["sh", "-c", "echo I am here; exec \"$@\"", "sh", "python3","#,
@@ -534,6 +540,7 @@ fn a_fault_that_the_file_excludes_is_refused() {
 #[test]
 fn a_broker_that_delivers_twice_keeps_only_its_own_promise() {
     let Some(place) = place_to_run() else { return };
+    // The run must see a message abandoned, and a message delivered twice.
     let has_both = "any(value for _, value in ok('abandon')) \
         and len(got := [one for one in ok('dequeue') if one[1]]) > len(set(got))";
     work_until(&place, "broker_node.py", has_both);
@@ -541,6 +548,8 @@ fn a_broker_that_delivers_twice_keeps_only_its_own_promise() {
     let verdict = place.latest("verdict.json");
     let delivery = find_check(&verdict, "delivery");
     assert!(delivery["lost"] == 0 && delivery["redelivered"].as_u64() > Some(0), "{delivery}");
+
+    // The same redelivery breaks a stricter promise.
     let left = place.harness("check results/latest --consistency exactly-once");
     assert_eq!(left.code, 1, "{}", left.stdout);
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+/// Returns an entry of a schedule: a fault of 500 ms that begins after `at` milliseconds.
 fn entry(id: u64, class: &str, at: u64, target: &str, how: Value) -> Value {
     json!({ "id": id, "fault": class, "trigger": { "at": { "ms": at } }, "duration_ms": 500,
         "target": target, "how": how, "seed": id })
@@ -90,6 +91,7 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     }
     let place = Place::new();
     let mut hang = entry(1, "disk-hang", 200, "one", Value::Null);
+    // The disk must still hang when the harness is killed.
     hang["duration_ms"] = json!(200_000);
     place.file("schedule.json", schedule(&[hang]));
 
@@ -135,6 +137,7 @@ fn without_fuse_a_named_fault_is_refused_and_all_faults_warn() {
     if !has_root("the test hides /dev/fuse") || !has_disks() {
         return;
     }
+    // In a mount namespace of this thread, `/dev/null` takes the place of `/dev/fuse`.
     let refused = std::thread::spawn(|| {
         IdMaps::new().enter().unwrap();
         let from = Some("/dev/null");
@@ -170,6 +173,7 @@ fn an_ordinary_user_gets_disk_faults() {
         let here = place.directory.path();
         let open = std::fs::Permissions::from_mode(0o777);
         mount(Some("tmpfs"), here, Some("tmpfs"), MsFlags::empty(), Some("mode=777")).unwrap();
+        // 10 and 229 are the device numbers of `/dev/fuse`.
         mknod(&here.join("fuse"), SFlag::S_IFCHR, Mode::empty(), makedev(10, 229)).unwrap();
         std::fs::set_permissions(here.join("fuse"), open).unwrap();
         mount(Some(&here.join("fuse")), "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
@@ -179,6 +183,7 @@ fn an_ordinary_user_gets_disk_faults() {
         write_store(&place, SYNCFS);
         let mut command = Command::new(here.join("harness"));
         command.args(STORE_RUN.split(' ')).env("PATH", "/usr/bin:/bin");
+        // 65534 is the user `nobody`.
         command.current_dir(here).uid(65_534).gid(65_534);
 
         let mut unshare = Command::new("unshare");
@@ -278,6 +283,7 @@ fn an_own_fault_reaches_the_disk_and_no_node_is_blamed_for_its_size() {
     place.file("tiny.toml", place.read("tiny.toml") + FAULT);
     place.file("grow.toml", SCHEDULE);
     let left = place.harness("run --system tiny.toml --nodes 1 --clients 2 --rate 100 --min-time 1s --schedule grow.toml");
+    // The node has ended only because the simulated disk is too small, so the verdict is unknown.
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict = place.read("results/latest/verdict.json");
     assert!(verdict.contains("; but the simulated disk of n1 ran out of space"), "{verdict}");

@@ -23,6 +23,8 @@ fn without_etcd_the_run_is_refused_with_what_to_install() {
     assert!(stderr.contains("nothing-of-the-name`"), "{stderr}");
     assert!(stderr.contains("apt-get install etcd-server"), "{stderr}");
     assert!(!place.directory.path().join("results").exists());
+
+    // With etcd's heartbeat of 100 ms, 300 ms are only three heartbeats.
     let bad = place.harness("run --system etcd --bin etcd --election 300ms");
     let refused = if has_program("etcd") { "at least 5 heartbeats" } else { "" };
     assert!(bad.code == 254 && bad.stderr.contains(refused), "{}", bad.stderr);
@@ -50,6 +52,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     let told = place.read("results/latest/revisions.jsonl");
     let last = told.lines().last().unwrap();
     let mut stale: Value = serde_json::from_str(last).unwrap();
+    // After more than 100 answers, revision 2 is far below the earlier ones.
     stale["revision"] = 2.into();
     let forged = format!("{}\n{stale}\n", told.trim_end().strip_suffix(last).unwrap().trim_end());
     std::fs::write(place.directory.path().join("results/latest/revisions.jsonl"), forged).unwrap();
@@ -86,6 +89,7 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
     );
     let history = place.read("results/latest/history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
+    // The last watch begins after revision 1 only if the early revisions are gone.
     assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
 }
 
@@ -155,6 +159,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
         return;
     }
     let place = Place::new();
+    // The script is the real etcd, but reports a version that does not exist.
     let script = "#!/bin/sh\ncase $1 in --version) echo 'etcd Version: 9.8.7';; *) exec etcd \"$@\";; esac\n";
     place.script("renamed", script);
     let words = "run --system etcd --bin ./renamed --nodes 3 --heartbeat 50ms --election 300ms --faults none \
@@ -165,6 +170,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
         let has_answer = || place.read_so_far("results/latest/history.jsonl").contains("\"ok\"");
         assert!(comes_true(|| has_answer() || run.is_finished()) && !run.is_finished());
         let pid = place.latest("deployment.json")["nodes"]["n2"]["pid"].as_i64().unwrap();
+        // The harness did not send this signal, so the exit counts as a crash.
         kill(Pid::from_raw(i32::try_from(pid).unwrap()), Signal::SIGKILL).unwrap();
         run.join().unwrap()
     });

@@ -108,6 +108,7 @@ files.conf = "{node} in {folder}"
     assert!(place.read("results/latest/faults.jsonl").contains("\"effective\":true"));
     assert!(place.latest("network.json")["packets"]["held"].as_u64() > Some(0));
 
+    // The `version` command prints the name of its host. A replay must ask its own host again.
     assert_eq!(place.latest("deployment.json")["version"], "1.0-a");
     let left = valid(&place, "run --replay results/latest --hosts c");
     assert!(!left.stderr.contains("1.0-a"), "{left:?}");
@@ -119,6 +120,7 @@ files.conf = "{node} in {folder}"
 fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
     let Some(place) = place() else { return };
     assert_eq!(place.harness("init new --client http").code, 0);
+    // The password becomes a part of each path, and so gets into the server's log.
     let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
     place.file("new/http.toml", file + "client.password.env = 'SECRET'\n");
 
@@ -126,6 +128,7 @@ fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
         &place,
         "run --system new/http.toml --faults none --rate 100 --min-time 200ms --hosts a",
     );
+    // A real host does not have the variables of this machine.
     place.script(".bin/ssh", &SSH.replacen('\n', "\nunset SECRET\n", 1));
     place.valid_by("results", || Left::of(run.env("SECRET", "open-sesame").output().unwrap()));
     assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
@@ -135,6 +138,7 @@ fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
 #[test]
 fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
     let Some(place) = place() else { return };
+    // If the kernel allows it, the monotonic clock of b is 5,000 s ahead.
     let can_shift = Command::new("unshare")
         .args(["--time", "true"])
         .output()
@@ -183,6 +187,8 @@ fn timeouts_grow_with_the_distance_of_a_host() {
     // This run also fills the cache that the hosts share.
     let near = format!("{words} --hosts a --election 200ms --results near");
     place.valid_by("near", || run(&place, &near));
+
+    // An election timeout needs at least 5 round trips, which take 300 ms here.
     let left = run(&place, "run --replay near/latest --hosts far");
     let refusal = "`--election 200ms` is too short for the host far";
     assert!(left.code == 254 && left.stderr.contains(refusal), "{left:?}");
@@ -190,8 +196,10 @@ fn timeouts_grow_with_the_distance_of_a_host() {
     valid(&place, &format!("{words} --hosts far"));
     let plan = place.latest("plan.json");
     let time = |name: &str| records::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
+    // The defaults cover 10 round trips of 60 ms for an election, and 25 for an attempt.
     assert!(time("election") >= Duration::from_millis(600), "{plan}");
     assert!(time("attempt") >= Duration::from_millis(1_500), "{plan}");
+    // Without a distance, the deadline is 2 s. The limit for recovery grows by as much as the deadline.
     let growth = time("deadline") - Duration::from_secs(2);
     assert_eq!(time("recovery_limit"), 100 * time("election") + growth, "{plan}");
     await_clean_hosts(&place);

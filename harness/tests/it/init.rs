@@ -37,6 +37,8 @@ fn the_python_client_runs_and_is_never_overwritten() {
     let Some(place) = place_to_run() else { return };
     assert!(place.harness("init new").stdout.contains("harness run --system system.toml"));
     assert_runs(&place);
+
+    // A second `init` is refused, and keeps the user's edit.
     place.file("new/client.py", "mine");
     let again = place.harness("init new");
     assert_eq!((again.code, place.read("new/client.py").as_str()), (254, "mine"));
@@ -75,6 +77,7 @@ fn the_api_example_loses_a_request_that_is_not_logged() {
 fn the_example_with_mutual_tls_runs_and_keeps_its_keys_private() {
     let Some(place) = place_to_run() else { return };
     assert_eq!(place.harness("init new --example tls").code, 0);
+    // These commands print the mode of a node's key, and the keys themselves.
     let keys = "user = 'nobody'
         prepare = ['sh', '-c', 'stat -c mode=%a {private_key}; tee {shared}/seen <{private_key}']
         programs.check = ['cat', '{shared}/seen', '{client_key}']";
@@ -86,6 +89,7 @@ fn the_example_with_mutual_tls_runs_and_keeps_its_keys_private() {
     assert!(log.contains("mode=600") && log.contains("[masked private_key]"), "{log}");
     let key = place.read("results/latest/nodes/n1/work/certificates/private_key.pem");
     let records = log + &place.read("results/latest/report.html");
+    // The third line is a part of the key itself, and not of its PEM header.
     assert!(!records.contains(key.lines().nth(2).unwrap()));
 }
 

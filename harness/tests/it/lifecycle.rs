@@ -33,6 +33,7 @@ pub(crate) fn place_with(keys: &str) -> Option<Place> {
     Some(place)
 }
 
+/// Runs the system of [`place_with`] with these further flags.
 fn run(keys: &str, words: &str) -> Option<(Place, Left)> {
     let place = place_with(keys)?;
     let left = place.harness(&format!("{RUN} --rate 40 {words}"));
@@ -62,7 +63,10 @@ fn each_kind_has_its_own_leader_and_only_some_serve() {
     place.harness(&format!("{RUN} --rate 40 --min-time 1s --schedule both.toml"));
 
     let setup = place.read("results/latest/setup.log");
+    // The servers, the nodes of `store`, and the `WORD` of n4: its peers, and the servers joined by `+`.
     assert!(setup.contains("n1,n2,n3 n4,n5,n6 n5,n6/n1+n2+n3"), "{setup}");
+
+    // By their probes, n1 leads the servers, and n5 leads `store`.
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(
         ["n1", "n5"].iter().all(|node| receipts.contains(&format!(r#""nodes":["{node}"]"#))),
@@ -106,6 +110,8 @@ fn a_server_is_configured_prepared_set_up_and_restarted_without_its_daemon() {
     let Some(place) = place_with(SERVER) else { return };
     let left = place
         .valid(&format!("{RUN} --rate 200 --min-time 1s --schedule kill.toml -- sync=always -v"));
+
+    // At each start, `go` prints its arguments, the files from `prepare` and `files`, its user and its folder.
     let log = place.read("results/latest/nodes/n2/log");
     let starts: Vec<&str> = log.lines().filter(|line| line.contains(" | ")).collect();
     let me = nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap();
@@ -113,6 +119,7 @@ fn a_server_is_configured_prepared_set_up_and_restarted_without_its_daemon() {
     let rest = format!("-v | prepared 2 of n1,n2,n3, always | {user} in work");
     assert_eq!(starts, [format!("first --new {rest}"), format!("again {rest}")]);
     assert_eq!(left.stderr.contains("only root can"), !me.uid.is_root(), "{}", left.stderr);
+    // The `setup` of `SERVER` fails on purpose the first time.
     assert_eq!(place.read("results/latest/setup.log"), "--- attempt 1\n--- attempt 2\nn1 n2 n3\n");
     assert!(place.read("results/latest/plan.json").contains("sync=always"));
 }
@@ -135,6 +142,7 @@ fn preparation_and_files_reach_a_simulated_disk() {
     let logs = logs.concat();
     let starts: Vec<&str> = logs.lines().filter(|line| line.contains(" | ")).collect();
     let is_whole = |line: &&str| line.contains("| prepared ") && line.contains("never | nobody");
+    // Three first starts, and the restart of n2, which still finds its files.
     assert!(starts.len() > 3 && starts.iter().all(is_whole), "{logs}");
 }
 
@@ -170,6 +178,7 @@ fn a_step_that_fails_is_told_with_its_reason() {
 
 #[test]
 fn a_command_that_goes_into_the_background_is_no_crash() {
+    // The command returns while its child goes on: at the first start, or only at the restart.
     for keys in
         ["start = 'setsid sleep 1000 &'", "start = 'SERVE'\nrestart = '(SERVE) & sleep 0.2'"]
     {
@@ -192,6 +201,7 @@ restart = "echo again; echo \"thread 'a' panicked at b\"; SERVE""#;
         let line = line.unwrap_or_else(|| panic!("{part} in {printed}"));
         line.split_whitespace().next().unwrap().parse().unwrap()
     };
+    // The restarted node logs after its kill, and the panic has the time of its line in the log.
     assert!(time("log     again") >= time(", by a fault"), "{printed}");
     assert!((time("log     thread 'a'") - time("exit    a panic")).abs() < 1e-6, "{printed}");
 }
@@ -203,6 +213,7 @@ fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
     }
     let keys = "clock_skew = 'any'\nstart = 'date +%s >> $HARNESS_HERE/$HARNESS_NODE; SERVE'";
     let Some(place) = place_with(keys) else { return };
+    // The clocks go back by a day. Meanwhile, n2 is paused, and later killed.
     let clock = "[[entry]]\nat = '0s'\nfault = 'clock'\ntarget = 'all'\nfor = '3s'\nhow.step_ms = -86400000\n";
     let pause = KILL.replace("kill", "pause").replace("300ms", "100ms");
     place.file("my.toml", format!("{clock}{pause}{}", KILL.replace("300ms", "600ms")));
@@ -210,6 +221,7 @@ fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
     let verdict = place.latest("verdict.json");
     assert_eq!(verdict["coverage"]["faults"]["pause"]["effective"], 1, "{left:?}");
     let starts: Vec<i64> = place.read("system/n2").lines().flat_map(str::parse).collect();
+    // Each start has noted its time in seconds, and a day has 86,400.
     assert!(starts[1] < starts[0] - 80_000, "{starts:?}");
 }
 
@@ -251,6 +263,7 @@ fn an_exception_is_quoted_although_a_wrapper_starts_the_server_again() {
     if !crate::skip::keeps_exit_statuses() {
         return;
     }
+    // The first server listens and then raises an `IndexError`. The shell prints nine lines, and starts another.
     let fail = "import socket, time; port = socket.create_server(('', 7002)); time.sleep(1); [][7]";
     let keys = format!("start = '''python3 -c \"{fail}\"; seq 9; SERVE'''");
     let Some((_place, left)) = run(&keys, "--faults none --time 1s") else { return };

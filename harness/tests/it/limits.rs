@@ -57,6 +57,7 @@ fn the_memory_limit_ends_endless_operations() {
 
 #[test]
 fn an_endless_line_is_refused() {
+    // The first line is a good one, of JSON or of a table. The second never ends, and a line may have 64 MiB.
     for start in [HEADER, b"0\t:invoke\t:read\tnil\n"] {
         let left = check_endless("", start, b"xxxx");
         assert!(left.stderr.contains("line 2, ") && left.stderr.contains("64 MiB"), "{left:?}");
@@ -71,6 +72,7 @@ fn the_memory_limit_holds_while_text_is_parsed() {
     let value = "1,".repeat(50_000);
     let edn = |n| format!("{{:process {n} :type :invoke :f :write :value [{value}1]}}\n");
     let elle = |n| format!(r#"{{"process":{n},"type":"invoke","f":"write","value":[{value}1]}}"#);
+    // The names have a space, which the hint must escape.
     place.file("a b", (0..100).map(edn).collect::<String>());
     place.file("a c", (0..100).map(elle).collect::<String>());
 

@@ -14,6 +14,7 @@ fn place() -> Place {
         place.file(&format!("r/{name}"), std::fs::read(file.path()).unwrap());
     }
     place.file("r/nodes/n1/log", "one\nthree\n");
+    // A stamp is a time in nanoseconds, and the length of the log at that time.
     place.file("r/nodes/n1/log.times", "{\"times\":1}\n[100000000,4]\n[2890000000,10]\n");
     place.file("r/nodes/n2/log", b"two \x1b[2J\xff\nfour\n");
     place.file("r/nodes/n2/log.times", "{\"times\":1}\n[2880000000,10]\n[9000000000,15]\n");
@@ -59,12 +60,16 @@ fn faults_roles_and_operations_stand_between_the_lines() {
     let place = place();
     let left = place.harness("logs r");
     assert!(left.stderr.contains("the remaining lines have no times"), "{}", left.stderr);
+
+    // The parts must come in this order.
     let mut rest = left.stdout.as_str();
     for part in
         ["n1 log     one", "seen as leader", "fault   partition", "three", "FAILURE n1 ", "heal "]
     {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("{part} in {}", left.stdout)).1;
     }
+
+    // `--no-operations` keeps only the operations of the proof. Each other operation has one `op` line.
     let operations = place.read("r/history.jsonl").matches("\"invoke\"").count();
     let proof = place.harness("logs r --no-operations").stdout;
     assert!(!proof.contains(" op  ") && proof.contains("ok: write 9002"), "{proof}");
@@ -74,6 +79,7 @@ fn faults_roles_and_operations_stand_between_the_lines() {
 #[test]
 fn a_wrong_filter_is_explained() {
     let place = place();
+    // This run has only a plan, and so no verdict.
     place.file("fresh/plan.json", place.read("r/plan.json"));
     for (words, why) in [
         ("r --node n9", "it has: n1, n2, n3"),
@@ -90,6 +96,7 @@ fn a_wrong_filter_is_explained() {
 #[test]
 fn a_closed_pipe_ends_the_command_quietly() {
     let place = place();
+    // The log is far larger than a pipe holds, so the command is still writing when the pipe closes.
     place.file("r/nodes/n1/log", "a line\n".repeat(200_000));
     place.file("r/nodes/n1/log.times", "{\"times\":1}\n[1,1400000]\n");
     let mut command = place.command("logs r");

@@ -83,6 +83,7 @@ fn assert_nothing_is_left(place: &Place) {
 
 #[test]
 fn transactions_and_logs_run_under_their_maelstrom_names() {
+    // With `--local`, each node answers from its own data, which is invalid (1).
     let cases = [("txn-list-append", 0), ("txn-rw-register -- --local", 1), ("kafka", 0)];
     side_by_side(cases, |(words, code)| {
         let place = Place::new();
@@ -111,6 +112,7 @@ fn a_partition_loses_messages_even_if_its_schedule_would_deliver_them() {
     node(&place, "gossip");
     let entry = "[[entry]]\nat = '200ms'\nfault = 'partition'\nfor = '1s'\nhow.accept = 'hang'\n";
     place.file("cut.toml", entry);
+    // With `--once`, nodes never resend, so a message that the partition drops stays lost.
     let words = "--bin gossip --rate 100 --schedule cut.toml --min-time 2s -- --once";
     let (code, own) = run(&place, "broadcast", words);
     assert_eq!(code, 1, "{own:#}");
@@ -131,6 +133,7 @@ fn a_correct_node_survives_partitions_and_pauses() {
     {
         assert_eq!(find_check(&verdict, name)["verdict"], said, "{verdict:#}");
     }
+    // Maelstrom counts nodes from 0, and the harness from 1.
     let names = "n1 is n0 in the program";
     assert!(left.stderr.contains(names), "{}", left.stderr);
     assert!(place.read("results/latest/report.html").contains(names));
@@ -147,6 +150,7 @@ fn a_correct_node_survives_partitions_and_pauses() {
 fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let place = Place::new();
     node(&place, "lin_kv");
+    // With `--stale`, nodes answer reads from a cache. With `--stray`, they write some lines that are no messages.
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
                  --faults none --min-time 2s --seed 3 -- --stale --stray";
     let left = place.harness(words);
@@ -257,6 +261,7 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
 }
 
 fn nodes_with_a_bug_are_found_in_every_workload() {
+    // The workload, the example, the check that must fail, the flag of the bug, and what the check says.
     let cases = [
         ("unique-ids", "gossip", "unique", "--short", "duplicate id"),
         ("echo", "gossip", "echoed", "--mumble", "did not match the request"),
@@ -292,6 +297,7 @@ fn ended(mut child: Child) -> Left {
     Left::of(child.wait_with_output().unwrap())
 }
 
+/// The start of a node's script, which answers `init`.
 const BEGIN: &str =
     r#"read line; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'"#;
 
@@ -312,6 +318,7 @@ fn a_node_that_ends_by_itself_ends_its_bridge_and_says_how() {
     assert_eq!(left.code, 255);
     assert_eq!(left.stderr, format!("{BEGUN}out of luck\n{ENDED}{}", by_itself(3)));
 
+    // This node ends within a line, before it has answered `init`.
     let silent =
         ended(bridge(&place, &script(&place, "silent", "read line; printf '{\"src\"'; exit 0")));
     let said = "[f00d] not of the protocol: its last line has no newline: `{\"src\"`\n";
@@ -323,6 +330,7 @@ fn a_node_that_ends_by_itself_ends_its_bridge_and_says_how() {
 #[test]
 fn a_node_that_refuses_to_begin_is_not_ready() {
     let place = Place::new();
+    // The node answers `init` with an error, and stays alive.
     let text = BEGIN.replace("init_ok", "error").replace("1}}", "1,\"code\":13}}");
     let left =
         ended(bridge(&place, &script(&place, "refuses", &format!("{text}\nexec sleep 600"))));

@@ -1,4 +1,7 @@
 //! Tests the `harness` command from the outside: exit codes, output and files.
+//!
+//! The exit codes are 0 for valid, 1 for invalid, 2 for unknown, 254 for bad arguments or unreadable input, 255 for a
+//! failure of the harness or its environment, and 130 for an interrupted run.
 #![allow(clippy::disallowed_methods, reason = "tests own their folders")]
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -4,6 +4,7 @@ use crate::command::Place;
 use crate::described::place_to_run;
 use serde_json::{Value, json};
 
+/// A write of 5, and a later read by another client that misses it.
 const STALE: &str = "\
 {:process 0 :type :invoke :f :write :value 5}\n{:process 0 :type :ok :f :write :value 5}
 {:process 1 :type :invoke :f :read :value nil}\n{:process 1 :type :ok :f :read :value nil}\n";
@@ -14,6 +15,7 @@ fn a_stale_read_is_measured_and_judged_by_the_promise() {
     place.file("h.edn", STALE);
     let strict: Value = serde_json::from_str(&place.harness("check h.edn --json").stdout).unwrap();
     let check = &strict["checks"][0];
+    // This level allows stale reads. The invocations of the write and the read have the indices 0 and 2.
     assert_eq!(check["strongest_level"], "ordered-sequential", "{check}");
     assert_eq!(check["weakest_violated"]["operations"], json!([0, 2]), "{check}");
 
@@ -44,6 +46,7 @@ fn a_stale_read_is_measured_and_judged_by_the_promise() {
 
 #[test]
 fn a_model_of_other_workloads_is_refused() {
+    // `regular` is another name of `read-after-write`.
     let left = Place::new().harness("run --workload append --consistency regular");
     assert_eq!(left.code, 254, "{left:?}");
     assert!(

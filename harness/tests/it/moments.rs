@@ -65,6 +65,7 @@ fn a_named_moment_is_struck_or_the_run_is_unknown() {
         "{left:?}"
     );
 
+    // The store has no folder `other`, so this moment never comes.
     place.file("moment.toml", schedule.replace("snap/", "other/") + "within = '100ms'");
     let left = place.harness(&format!("{run} --time 1500ms"));
     assert!(left.code == 2 && left.stdout.contains("no node reached the moment"), "{left:?}");

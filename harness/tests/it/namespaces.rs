@@ -86,6 +86,7 @@ impl System for Housed {
     }
 }
 
+/// Deploys three nodes, in one network or each in a namespace of its own.
 fn deploy(shared_network: bool) -> Cluster {
     deploy_as(Housed::new(false), 3, shared_network)
 }
@@ -143,6 +144,7 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
     let deployment = &cluster.deployment;
     let mut client = cluster.client(Route::Leader);
     assert_eq!(eventually(&mut *client, write("k", 1)).await, KvAnswer::Done);
+    // The audit fails if nodes bypass the proxies, and otherwise counts their sockets.
     assert!(deployment.audit().unwrap() > 0);
 
     let old = cluster.leader().await;
@@ -231,6 +233,7 @@ fn a_kill_also_ends_a_daemon_that_has_left_its_node() {
     if !has_namespaces() {
         return;
     }
+    // One node in its own namespace, whose program runs in another session.
     let cluster = deploy_as(Housed::new(true), 1, false);
     cluster.deployment.kill(NodeId(1)).unwrap();
     cluster.deployment.restart(NodeId(1)).unwrap();

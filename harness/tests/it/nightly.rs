@@ -30,11 +30,13 @@ fn a_killed_shard_starts_again_and_is_merged_with_the_other() {
     std::fs::remove_file(place.directory.path().join("closed")).unwrap();
     assert!(has_run);
 
+    // A night with gaps is unknown (2).
     let partial = place.harness("merge shards --json");
     assert_eq!(partial.code, 2, "{partial:?}");
     assert_eq!(partial.json()["gaps"], json!(["shard 1/2 did not finish", "shard 2/2 is missing"]));
 
     place.harness(shard);
+    // `0/2` is another name of `2/2`.
     place.harness("nightly plan.toml --shard 0/2 --jobs 3 --results shards/b");
     let night = place.harness("merge shards --json").json();
     assert_eq!((&night["gaps"], &night["earlier"]), (&json!([]), &json!([])));
@@ -59,6 +61,7 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     let left = place.harness("nightly plan.toml");
     assert!(left.code == 254 && left.stderr.contains("did you mean `partition`?"), "{left:?}");
 
+    // The name is right now, but a single node cannot be partitioned.
     place.file("plan.toml", plan("partition"));
     let left = place.harness("nightly plan.toml --json");
     assert!(left.stderr.split_once("Running").unwrap().0.contains("cannot run"), "{left:?}");
@@ -75,6 +78,8 @@ fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
     let left =
         place.harness("hunt --bugs snapshot-regress --faults none --time 1s --seeds 1 --json");
     assert_eq!(left.code, 2, "no run without faults finds this bug: {left:?}");
+
+    // The row without a bug is the correct cluster.
     let rows = &left.json()["rows"];
     for (row, bug) in [(&rows[0], json!("snapshot-regress")), (&rows[1], Value::Null)] {
         assert_eq!((&row["bug"], &row["runs"], &row["invalid"]), (&bug, &json!(1), &json!(0)));
@@ -99,6 +104,7 @@ fn the_command_that_shrink_prints_fails_again() {
 
     place.file("tiny_node.py", node);
     let shrunk = place.harness("shrink results/latest --budget 20s --jobs 4 --json").json();
+    // The reads are wrong without any kill.
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
     let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));
@@ -119,6 +125,7 @@ fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     let verdict = place.valid(&format!("{run} --min-time 1s --prove --json")).json();
     let planted =
         verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == "planted");
+    // `--prove` plants violations into copies of the valid history, and the checker must catch some.
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
     assert_eq!(
         place.harness("shrink results/latest").code,
@@ -164,6 +171,7 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
     assert_eq!(left.code, 1, "{left:?}");
     assert_eq!(std::fs::read_dir(folder.join("my runs")).unwrap().count(), 1);
 
+    // The argument arrives as it was written, so no shell has evaluated it.
     assert!(step("--bug \"$(echo x)\"").stderr.contains("unknown bug `$(echo x)`"));
     let left = step("--min-time 5s --model missing.py");
     assert!(

@@ -98,6 +98,7 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
 /// Compares a command's output with the page, apart from [`VARYING`]. A page may omit all output.
 fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
     let constant = |line: &str| VARYING.replace_all(line, "$1").into_owned();
+    // The command must exit with 1 if the page shows that no leader answered, and otherwise with 0.
     let code = i32::from(shown.iter().any(|line| line.ends_with("no leader answered")));
     let is_same = left.stdout.lines().map(constant).eq(shown.iter().copied().map(constant));
     left.code == code && (is_same || shown.is_empty())
@@ -105,10 +106,12 @@ fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
 
 #[test]
 fn a_lost_disk_and_a_lost_majority_are_survived() {
+    // The process id makes the loopback address unique, and the high bit keeps it away from 127.0.0.1.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let host = format!("127.{}.{middle}.{low}", high | 0x80);
     let page = PAGE.replace("127.0.0.1", &host);
     let mut shell = Shell { jobs: BTreeMap::new(), place: Place::new(), host };
+
     let session = format!("\n{}", code_blocks(&page, "console").concat());
     for step in session.split("\n$ ").skip(1) {
         let lines: Vec<&str> = step.lines().collect();

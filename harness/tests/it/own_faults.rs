@@ -28,6 +28,7 @@ heal = "echo heal >> $HARNESS_HERE/$HARNESS_NODE"
 caught_up = "test -e asked || { touch asked; false; }"
 "#;
 
+/// Returns a schedule of faults of 100 ms. Each is (start in milliseconds, class, node), and the ids count from 1.
 fn schedule(faults: &[(u64, &str, &str)]) -> String {
     let entry = |(at, class, node): &(u64, &str, &str)| {
         format!("[[entry]]\nat = '{at}ms'\nfault = '{class}'\ntarget = '{node}'\nfor = '100ms'\n")
@@ -54,6 +55,7 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     assert!(matches!(peer, Some("10.77.0.1" | "10.77.0.3")), "{reason}");
     let why = "could not be injected: `inject` for n3 did not end within 1s";
     assert_eq!(receipt(&place, 2)["reason"], why);
+    // The fault is healed although its injection has failed.
     assert_eq!(place.read("system/n3"), "prepare\nheal\n");
 
     // A verdict needs no definition of the faults.
@@ -101,6 +103,7 @@ fn a_wipe_must_be_claimed() {
 fn a_fault_is_only_for_its_own_kind_of_node() {
     let keys = format!("kind.other = {{ start = 'true' }}\n{KEYS}");
     let Some(place) = place_with(&keys) else { return };
+    // n1 to n3 are of the system's own kind `a`, so n5 is of the kind `other`.
     place.file("my.toml", schedule(&[(200, "wipe", "n5")]));
     for words in ["--schedule my.toml", "--faults wipe --faults-on other"] {
         let left = place.harness(&format!("{RUN} --time 2s {words}"));
@@ -128,6 +131,7 @@ evidence = "! flock -n $HARNESS_HERE/lock true"
 
 #[test]
 fn a_command_that_reports_corruption_is_believed_although_its_next_attempt_succeeds() {
+    // XX001 is PostgreSQL's code for corrupt data. `mkdir` succeeds only once, so only the first attempt reports it.
     let fails_once = |page: &str| {
         format!("mkdir $HARNESS_HERE/{page} || exit 0; echo 'XX001: bad {page}' >&2; exit 1")
     };

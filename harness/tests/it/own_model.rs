@@ -42,6 +42,7 @@ fn assert_ends(left: &Left, code: i32, text: &str) {
 }
 
 /// Checks a history with one operation by a model that runs `commands` after its first line.
+/// The operation is a `get` that returns 1.
 fn check_by(place: &Place, commands: &str) -> Left {
     place.file("history.jsonl", HISTORY);
     place.script("model", &format!("#!/bin/sh\necho '{{\"initial\":0}}'\n{commands}\n"));
@@ -86,6 +87,7 @@ fn the_race_of_the_example_is_found_and_can_be_checked_again() {
 #[test]
 fn a_wrong_model_is_no_violation() {
     let Some(place) = booking() else { return };
+    // The model now expects null where the service refuses with false.
     place.script(
         "new/model.py",
         &place.read("new/model.py").replace("[(False, state)]", "[(None, state)]"),
@@ -93,12 +95,15 @@ fn a_wrong_model_is_no_violation() {
     assert_ends(&place.harness(&format!("{RUN} --time 2m")), 255, "either may be wrong");
     let verdict = place.latest("verdict.json");
     assert_eq!([&verdict["verdict"], &verdict["checks"][0]["verdict"]], ["error", "unknown"]);
+    // A run begins with one client on the keys `solo-…`. A disagreement there may be a mistake of the model.
     assert!(place.read("results/latest/history.jsonl").contains("solo-k1"));
 }
 
 #[test]
 fn a_model_that_fails_gives_no_verdict() {
     let place = Place::new();
+    // `[[[1,0]]]` allows the result 1, with the next state 0. Only the first two models work, and the others leave the
+    // verdict unknown (2).
     for (commands, code, text) in [
         ("while read -r _; do echo '[[[1,0]]]'; done", 0, "VALID"),
         ("while read -r _; do echo '[[[2,0]]]'; done", 1, "get → 2"),
@@ -117,6 +122,7 @@ fn a_model_that_fails_gives_no_verdict() {
 fn a_model_ends_with_a_harness_that_is_killed() {
     let place = Place::new();
     place.file("history.jsonl", HISTORY);
+    // The model notes its own process id and that of a child.
     place.script("model", "#!/bin/sh\nsleep 1000 &\necho $$ $! >pids\nwait\n");
     let check = Background::start(&place, "check --model model history.jsonl");
     assert!(comes_true(|| place.read_so_far("pids").ends_with('\n')));

@@ -84,8 +84,10 @@ fn a_client_reaches_only_what_the_file_allows() {
     std::thread::spawn(move || {
         service.incoming().flatten().for_each(|mut stream| drop(stream.write(b"hi")))
     });
+
     place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --min-time 100ms");
     let log = place.read("results/latest/clients.log");
+    // 111 is `ECONNREFUSED`, although the other port has a listener too.
     assert!(
         log.contains(&format!("{allowed} b'hi'")) && log.contains(&format!("{other} 111")),
         "{log}"

@@ -28,6 +28,7 @@ fn a_series_prints_one_line_a_run_and_a_summary() {
     assert!(lines[3].contains("VALID No violation was found · 2 runs · 2 valid"), "{}", lines[3]);
     assert_eq!(left.stderr.matches("Planning").count(), 1, "{}", left.stderr);
 
+    // The last link on the page of the series must lead to the report of a run.
     let page = place.read("results/series.html");
     let (before, _) = page.rsplit_once("/report.html").unwrap();
     let (_, run) = before.rsplit_once('"').unwrap();

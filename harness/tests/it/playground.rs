@@ -47,6 +47,7 @@ fn a_cluster_serves_through_faults_and_leaves_nothing() {
     let mut output = BufReader::new(output).lines();
     let mut line = || output.next().unwrap().unwrap().trim().to_owned();
     assert_eq!(line(), "Ready n1 n2 n3 at 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003");
+    // Types a command, and reads this many lines of its answer.
     let mut ask = |words: &str, lines: usize| {
         writeln!(input, "{words}").unwrap();
         Vec::from_iter((0..lines).map(|_| line())).join("\n")

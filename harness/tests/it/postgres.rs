@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 #[test]
 fn a_server_that_cannot_be_used_is_refused_with_advice() {
     let place = Place::new();
+    // These scripts only print a version, and only their owner may run them.
     for (name, version) in
         [("old", "9.6.1"), ("postgres", "17.1"), ("initdb", ""), ("pg_basebackup", "")]
     {
@@ -17,6 +18,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
     let mut cases = vec![
         ("postgres --bin ./absent", ["`./absent` is missing", "apt-get install postgresql"]),
         ("postgres --bin ./old", ["9.6.1, which is too old", "12 or later"]),
+        // The harness needs 5 connections for each node, beside those of the clients.
         ("postgres --clients 200", ["run out of connections", "-c max_connections=205"]),
         ("reference --isolation serializable", ["does not support this option", "--consistency"]),
     ];

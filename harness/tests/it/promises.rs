@@ -38,10 +38,12 @@ fn a_template_runs_in_the_order_of_its_names() {
     script(&place, "t/helper_e", "echo helper >>order");
     let left = place.harness("run --workload ./t --nodes 1 --faults none --min-time 2s --seed 1");
     assert_eq!(left.code, 0, "{left:?}");
+
     let order = place.read("order");
     let mut order: Vec<&str> = order.lines().collect();
     order.dedup();
     assert!(order[0].starts_with("first 127.0.0.1:"), "{order:?}");
+    // No `overlap`, because the serial driver runs alone. No `helper`, because a helper is not started.
     assert_eq!(order[1..], ["driver", "finally"]);
     assert!(
         verdicts(&place)
@@ -56,12 +58,14 @@ fn a_quiet_period_heals_a_fault_and_a_killed_driver_rules_out_the_finally_progra
         "pause.toml",
         "[[entry]]\nat = '100ms'\nfault = 'pause'\ntarget = 'n1'\nfor = '60s'\n",
     );
+    // The driver waits for the pause, asks for 60 quiet seconds, states whether the pause ended, and kills itself.
     let body = r#"has() { grep -q "\"phase\":\"$1\"" results/latest/history.jsonl; }
         until has start; do sleep 0.02; done
         "$ANTITHESIS_STOP_FAULTS" 60 && has end && healed=true
         ANTITHESIS_SDK_LOCAL_OUTPUT=$ANTITHESIS_OUTPUT_DIR/sdk.jsonl
         state always ${healed:-false} healed; kill -KILL $$"#;
     script(&place, "t/singleton_driver_a", body);
+    // This program would fail if it ran.
     script(&place, "t/finally_b", "exit 1");
 
     let left = place.harness("run --workload ./t --nodes 3 --schedule pause.toml --min-time 1s");

@@ -89,6 +89,7 @@ impl TraceReader {
 
 /// Simulates an episode without changes of the members, and judges its messages.
 fn judge(seed: u64, bugs: Bugs) -> Check {
+    // The cluster has 3 to 5 nodes.
     let plan = Plan { length: SHORTEST, ..Plan::new(seed, 3 + seed % 3) };
     let mut actions = simulate(&plan).actions;
     actions.retain(|(_, action)| !matches!(action, Action::Change(_)));
@@ -121,6 +122,7 @@ fn the_simulated_raft_is_never_accused() {
 #[test]
 fn a_simulated_raft_with_a_small_quorum_is_accused() {
     let bugs = Bugs::named("quorum-minus-one").unwrap();
+    // Not every episode shows the bug, so one of twelve is enough.
     let mut messages = (0..12).map(|seed| judge(seed, bugs).message);
     assert!(messages.any(|message| message.contains(" committed entry ")));
 }

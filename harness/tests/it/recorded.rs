@@ -97,6 +97,7 @@ fn stale_counter() -> String {
         call(0, "add", "1", 1);
         call(1, "read", "null", sum);
     }
+    // The counter has reached 30.
     call(2, "read", "null", 12);
     lines.join("\n") + "\n"
 }
@@ -126,8 +127,11 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
 #[test]
 fn the_verdict_of_a_finished_run_stays() {
     let place = killed(&read_after_two_writes("3"));
+    // The first check replaces the provisional verdict, which finishes the run.
     assert_eq!(place.harness(&format!("check {RUN}")).code, 1);
     let before = place.read(&format!("{RUN}/verdict.json"));
+
+    // A later check with other flags must not rewrite it.
     assert_eq!(place.harness(&format!("check {RUN} --initial 9 --workload kv")).code, 1);
     assert_eq!(place.read(&format!("{RUN}/verdict.json")), before);
 }
@@ -159,6 +163,7 @@ fn failed(history: &str) -> Place {
 #[test]
 fn a_violation_in_a_failed_run_gets_its_counterexample() {
     let place = failed(&read_after_two_writes("3"));
+    // The second check reads the verdict that the first one has left.
     for _ in 0..2 {
         let left = place.harness(&format!("check {RUN} --json"));
         assert_eq!(left.code, 1, "{left:?}");
@@ -171,6 +176,7 @@ fn a_violation_in_a_failed_run_gets_its_counterexample() {
 #[test]
 fn a_failed_run_does_not_become_valid() {
     let place = failed(&read_after_two_writes("7"));
+    // The history is valid, but the run stays an error (255), also when it is checked a second time.
     for _ in 0..2 {
         let left = place.harness(&format!("check {RUN}"));
         assert_eq!(left.code, 255, "{left:?}");
@@ -183,6 +189,7 @@ fn a_harness_killed_before_the_first_operation() {
     let place = killed("");
     std::fs::remove_file(place.directory.path().join(RUN).join("faults.jsonl")).unwrap();
     let left = place.harness(&format!("check {RUN}"));
+    // Missing files make the verdict unknown (2), and are no error.
     assert_eq!(left.code, 2, "{left:?}");
 
     std::fs::remove_file(place.directory.path().join(RUN).join("history.jsonl")).unwrap();
@@ -209,6 +216,8 @@ fn a_counterexample_needs_no_flags() {
         (2, "read", "null", "ok", "3", 40, 50),
     ])
     .replace(",\"error\":\"mismatch\"", "");
+
+    // Each history is valid alone. With its flag, the read of null misses the 9, or the refusal contradicts the 3.
     for (text, flag) in [(null_first, "--initial 9"), (failed, "--cas-fail-observes")] {
         let place = killed(&text);
         assert_eq!(place.harness(&format!("check {RUN}/history.jsonl")).code, 0, "{flag}");
@@ -236,6 +245,7 @@ fn of_a_file_nothing_is_written() {
     let left = place.harness("check h.jsonl --verbose");
     assert_eq!(left.code, 1, "{left:?}");
     assert!(!left.stdout.contains("Recheck") && !left.stdout.contains("Replay"), "{left:?}");
+    // The history is still the only file.
     assert_eq!(std::fs::read_dir(place.directory.path()).unwrap().count(), 1);
 }
 
@@ -246,11 +256,15 @@ fn a_run_with_a_plan_of_another_version_is_judged_and_not_played() {
     let place = killed(&read_after_two_writes("7"));
     let mut old: serde_json::Value = serde_json::from_str(&plan("kill")).unwrap();
     old["plan"] = 1.into();
+    // In version 1, the budget was a number of nodes.
     old["fault_budget"] = 1.into();
     place.file(&format!("{RUN}/plan.json"), old.to_string());
+
+    // The verdict is unknown only because the run has tested too little.
     let left = place.harness(&format!("check {RUN} --json"));
     assert_eq!(left.code, 2, "{left:?}");
     assert_eq!(verdicts(&left)[0], ("linearizable".to_owned(), "valid".to_owned()));
+
     let left = place.harness(&format!("run --replay {RUN}"));
     assert_eq!(left.code, 254, "{left:?}");
     let said = "its format version is 1, and this version of harness plays versions 2 to 4";

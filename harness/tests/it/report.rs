@@ -10,6 +10,7 @@ use std::time::Duration;
 
 const FILES: [&str; 5] =
     ["plan.json", "history.jsonl", "verdict.json", "faults.jsonl", "cluster.jsonl"];
+/// The start of the headline of the stored run's violation.
 const HEADLINE: &str = "n1 returned 9001 for";
 
 /// Returns a directory with an invalid run of an old version in `results/old`.
@@ -55,6 +56,7 @@ fn an_exported_history_is_judged_and_reported_like_the_original() {
 
     let verdict = |words| serde_json::from_str::<Value>(&place.harness(words).stdout).unwrap();
     let original = verdict("check results/old/history.jsonl --json");
+    // EDN has no field for the key, so the export pairs it with the value, and `--independent` takes them apart.
     let exported = verdict("check h.edn --independent --json");
     assert_eq!(original["checks"][0]["message"], exported["checks"][0]["message"]);
     assert_eq!(original["counts"]["read"], exported["counts"]["read"]);
@@ -82,6 +84,8 @@ fn operations_that_touch_in_time_overlap_in_edn() {
 {"index":2,"time":20,"process":1,"type":"invoke","f":"txn","value":[["r",3,null]]}
 "#;
     place.file("h", history);
+
+    // Readers of EDN go by the order of the lines, so the invocation at time 20 moves before the answer at time 20.
     let expected = "{:index 1, :time 20, :type :invoke, :process 1, :f :txn, :value [[:r 3 nil]]}";
     assert_eq!(written(&place, "h --as edn").lines().nth(1), Some(expected));
 }
@@ -90,14 +94,19 @@ fn operations_that_touch_in_time_overlap_in_edn() {
 fn ci_services_get_the_headline_and_no_pass_for_an_unknown_verdict() {
     let place = place();
     let junit = written(&place, "results/old --as junit");
+    // Each of the run's five checks is a test, and only `linearizable` fails.
     assert!(
         junit.contains("tests=\"5\" failures=\"1\"")
             && junit.contains(&format!("<failure message=\"{HEADLINE}")),
         "{junit}"
     );
     assert!(junit.contains("classname=\"harness.kv.reference nodes="), "{junit}");
+
+    // A history without operations is unknown.
     place.file("empty", "{\"history\":1,\"workload\":\"kv\"}\n");
     assert!(written(&place, "empty --as junit").contains("<error "));
+
+    // The run is named twice, but reported once. The warning is for the unknown verdict.
     let mut command = place.command("report results/old ./results/old empty --as github");
     let left = Left::of(command.env("GITHUB_STEP_SUMMARY", "summary").output().unwrap());
     let levels: Vec<_> = left.stdout.lines().filter_map(|line| line.split(' ').next()).collect();

@@ -141,6 +141,7 @@ fn a_correct_cluster_survives_every_fault() {
     assert_eq!(place.verdict_of("linearizable"), "valid");
     assert_eq!(place.verdict_of("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
+    // The header, and at least one receipt for each of three classes.
     assert!(receipts.lines().count() >= 4, "{receipts}");
     assert!(place.audits() >= 3, "also after heals");
     place.expect_nothing_left();
@@ -219,6 +220,7 @@ fn the_first_signal_heals_stops_and_judges() {
         place.await_history("\"phase\":\"start\"");
         place.await_history(ANSWERED_READ);
         run.signal(sent);
+        // 130 means interrupted.
         assert_eq!(run.exit_code(), Some(130));
         assert_eq!(place.verdict_of("linearizable"), "valid");
         let history = fs::read_to_string(place.folder().join("history.jsonl")).unwrap();
@@ -305,6 +307,7 @@ fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     place.await_history("\"phase\":\"start\"");
     // The first fault may begin before any operation has succeeded.
     place.await_history(ANSWERED_READ);
+    // The drop sends SIGKILL.
     drop(run);
     place.await_nothing_left();
     let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
@@ -319,6 +322,7 @@ fn clocks_and_crashes_bite_and_a_correct_cluster_survives_them() {
         return;
     }
     let place = Place::new();
+    // `--lease-drift` turns on lease reads, and keeps the clock faults within 50,000 parts per million.
     let words =
         "--faults clock,crash --nodes 3 --clients 6 --min-time 4s --seed 5 --lease-drift 50000";
     place.valid(words);

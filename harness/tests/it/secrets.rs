@@ -113,6 +113,7 @@ fn no_secret_is_in_a_record_or_an_upload_of_any_kind_of_run() {
         assert_eq!(shell(&place, readable), "", "no other user can reach that file");
         assert_eq!(shell(&place, "bash copy-masked.sh results upload"), "");
         assert_eq!(shell(&place, &format!("grep -rl {MARK} upload")), "");
+        // The searches are not empty by chance: the upload has a log in which a secret was masked.
         assert!(shell(&place, "grep -rl 'masked Authorization' upload").contains("nodes/n1/log"));
     });
 }

@@ -19,6 +19,7 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
     assert!(snapshot.stderr.contains("only the ordinary group"), "{snapshot:?}");
 
     assert_eq!(run("txn put apple 1 put zebra 2").code, 0);
+    // `t` is the first key of the new shard, and n1 its node.
     assert_eq!(
         run("shards split t n1").stdout,
         "group 3 on nodes 1 serves the keys from \"t\" until the end\n"
@@ -30,14 +31,17 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
     let row =
         |shard: &Value| json!([shard["group"], shard["start"], shard["leader"], shard["keys"]]);
     let rows: Value = list["shards"].as_array().unwrap().iter().map(row).collect();
+    // The first two shards meet at `na`. `apple` is in the first, and `zebra` has moved from the second to the third.
     assert_eq!(rows, json!([[1, "", 1, 1], [2, "na", 1, 0], [3, "t", 1, 1]]));
 
+    // A shard already begins at `t`, and there is no node 7.
     for refused in ["shards split t", "shards move t 7"] {
         let left = run(refused);
         assert!(left.code == 1 && left.stderr.contains("refused"), "{refused}: {left:?}");
     }
 
     let added = run("members add 2 127.0.0.1:1");
+    // The command that starts the new node has the number of shards after the split.
     assert!(added.stdout.contains(" --shards 3"), "{added:?}");
 }
 
@@ -51,6 +55,7 @@ fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     assert!(left.stderr.contains("append on reference · 2 shards · 3 nodes"), "{left:?}");
     assert!(place.read("results/latest/report.html").contains("keys na..</td>"));
 
+    // A forged map with a high version shortens group 1, and leaves out the other groups.
     let file = "results/latest/shards.jsonl";
     let shard = json!({"group": 1, "start": "", "end": "bb", "nodes": ["n1"]});
     let map = json!({"version": 99, "shards": [shard]});

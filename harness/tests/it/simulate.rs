@@ -23,7 +23,9 @@ fn a_correct_cluster_is_valid_and_a_seed_fixes_every_byte() {
     }
 
     let document: Value = serde_json::from_str(&json).unwrap();
+    // Measured durations are cleared, because they would differ between two runs of one seed.
     assert_eq!(document["seconds"]["run"], 0.0);
+    // `linearizable`, `promises` and `coverage`.
     assert_eq!(document["checks"].as_array().unwrap().len(), 3);
 }
 
@@ -63,6 +65,7 @@ fn a_failure_names_its_faults_and_its_promise_and_shows_the_steps_of_its_headlin
         assert!(screen.contains(part), "{why}: {screen}");
     }
     for screen in [&votes, &shards] {
+        // Neither sentences that contradict the failure, nor Rust's debug output.
         for wrong in ["no fault was injected", "passes the check", "Some(", "None", "{"] {
             assert!(!screen.contains(wrong), "{wrong}: {screen}");
         }
@@ -77,6 +80,7 @@ fn relays_change_the_run_and_their_bug_is_found() {
     let words = "simulate --seed 1 --nodes 5 --seconds 60";
     let [direct, relayed] =
         ["", " --relays 2"].map(|flag| place.harness(&format!("{words}{flag} --verbose")));
+    // So short a simulation may be unknown, but it must not be invalid (1).
     assert!(
         relayed.code != 1 && relayed.stdout.contains("kept at every step"),
         "{}",
@@ -121,6 +125,7 @@ fn a_history_that_is_not_linearizable_is_invalid() {
         // A short episode shrinks much faster than a long one. The seed fixes its result.
         let words = format!("simulate --nodes 3 --seconds 10 --bug {bug} --json --seed");
         let mut episodes = (1..=60).map(|seed| Place::new().harness(&format!("{words} {seed}")));
+        // A seed may miss the bug, and end as valid (0) or unknown (2).
         let left = episodes.find(|left| ![0, 2].contains(&left.code)).expect(bug);
         assert_eq!(left.code, 1, "{left:?}");
         let document: Value = serde_json::from_str(&left.stdout).unwrap();

@@ -32,6 +32,7 @@ fn supervisor() -> Supervisor {
     Supervisor::start(executable()).expect("a supervisor")
 }
 
+/// Returns a node that runs `script` and logs to `folder`. A line on descriptor 200 reports that it is ready.
 fn shell(folder: &Path, node: u16, script: &str) -> Spawn {
     Spawn {
         node: NodeId(node),
@@ -91,6 +92,7 @@ fn looks_stopped(pid: i32) -> usize {
 fn a_server_behind_a_shell_may_shut_down_until_it_is_killed() {
     let folder = Folder::new();
     let supervisor = supervisor();
+    // SIGTERM ends the outer shell at once. The server behind it saves once the file `go…` exists, unless it is killed.
     for (node, wrapper, is_killed) in [(1, "", false), (2, "setsid", false), (3, "env -i", true)] {
         let go = folder.path().join(format!("go{node}"));
         let save = format!(
@@ -131,6 +133,7 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
     supervisor.await_ready(pid, PATIENCE).unwrap();
 
+    // The process should be stopped for 80% of the time. The test accepts anything from half to not quite always.
     let ration = CpuShare { run_ms: 20, stop_ms: 80 };
     assert_eq!(supervisor.ration(NodeId(1), Some(ration)).unwrap(), pid);
     let mut stopped = 0;
@@ -192,6 +195,7 @@ fn a_node_is_started_watched_and_killed() {
     let supervisor = supervisor();
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
     assert_eq!(supervisor.await_ready(pid, PATIENCE).unwrap(), "{\"ok\":1}");
+    // Node 1 is already running.
     let again = supervisor.spawn(shell(folder.path(), 1, FAMILY));
     assert!(matches!(again, Err(SupervisorError::Refused(_))), "{again:?}");
 
@@ -217,9 +221,11 @@ fn a_node_is_started_watched_and_killed() {
 #[test]
 fn nodes_do_not_get_what_the_harness_was_started_with() {
     let (socket, _other) = UnixStream::pair().unwrap();
+    // The copy that `dup` makes has no close-on-exec flag.
     let inherited = nix::unistd::dup(&socket).unwrap();
     let place = |pid: u32, fd: &dyn std::fmt::Display| format!("/proc/{pid}/fd/{fd}");
     let is = std::fs::read_link(place(std::process::id(), &inherited.as_raw_fd())).unwrap();
+
     let folder = Folder::new();
     let supervisor = supervisor();
     let node = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap().unsigned_abs();
@@ -227,6 +233,7 @@ fn nodes_do_not_get_what_the_harness_was_started_with() {
         .unwrap()
         .filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok())
         .collect();
+    // The node has at least its three standard streams, so the list was really read.
     assert!(held.len() > 2, "{held:?}");
     assert!(!held.contains(&is), "{is:?} is open in the node: {held:?}");
 }
@@ -381,6 +388,7 @@ fn a_harness_that_talks_nonsense_loses_its_nodes() {
     );
     let endless = "x".repeat(1 << 20);
 
+    // An unknown request, a line that is not JSON, and a mebibyte without an end of line.
     for nonsense in ["{\"dance\":{}}\n", "\u{0}\n", endless.as_str()] {
         let (mut ours, mut process) = raw_supervisor();
         ours.write_all(spawn.as_bytes()).unwrap();

@@ -49,6 +49,7 @@ fn names_and_contents_of_files_stay_text() {
     ] {
         let left = Left::of(place.command(verb).arg(path).env("COLUMNS", "50").output().unwrap());
         let all = left.stdout + &left.stderr;
+        // `HOSTILE` has this word, so the output is not inert just because it is empty.
         assert!(all.contains("error"), "{verb}: {all}");
         assert_inert(&all);
     }
@@ -88,6 +89,7 @@ fn a_terminal_gets_only_the_colours_of_the_harness() {
     {
         shown += &String::from_utf8_lossy(&piece[..length]);
     }
+    // The red of `error:` is a real escape sequence, and the one in the file's name is shown as text.
     assert!(shown.contains("\x1b[31;1merror:\x1b[0m cannot read a\\u{1b}[36mb"), "{shown:?}");
 }
 
@@ -132,6 +134,7 @@ fn printed_commands_start_this_program_although_another_is_on_the_path() {
     };
     let last_span = |text: &str| text.rsplit('`').nth(1).unwrap().to_owned();
 
+    // `./A*` is the link. The `harness help` in the history is data, so it must not get the path of the program.
     let summary = paste("./A* check h", 1);
     let (proof, report) = summary.split_once("Report").unwrap();
     assert!(proof.contains("`harness help`") && !proof.contains("build"), "{proof}");

@@ -122,6 +122,7 @@ fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
     assert_eq!(left.code, 1, "{left:?}");
     let whole = left.json();
     let file = place.read(&format!("{RUN}/counterexample.jsonl"));
+    // The header, and two lines for each transaction.
     assert_eq!(file.lines().count(), 5, "two transactions of three: {file}");
 
     let again = place.harness(&format!("check {RUN}/counterexample.jsonl --json"));
@@ -158,6 +159,7 @@ fn sessions_without_times_are_read() {
 #[test]
 fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
     let place = Place::new();
+    // Each step is `r(KEY,VALUE,SESSION,TRANSACTION)`, or the same with `w`.
     for (text, flags, code, words) in [
         // A key begins with 0, unless `--initial` says otherwise.
         ("r(1,0,0,1) w(1,7,0,1)", "", 0, ""),
@@ -170,9 +172,11 @@ fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
         ("w(1,0,0,0) w(1,7,1,1) r(1,0,2,2)", "--consistency causal", 0, ""),
         // A first transaction that writes one value everywhere counts as the setup.
         ("w(1,5,0,0) w(2,5,0,0) w(1,7,1,1) r(1,5,1,2)", "", 1, "counts as the setup"),
+        // It does not count if the value is 1, if the values differ, or if a later step has the value 0.
         ("w(1,1,0,1) w(2,1,0,1) w(1,2,1,2) r(1,1,1,3)", "", 0, ""),
         ("w(1,5,0,0) w(2,2,0,0) w(1,7,1,1) r(1,5,1,2)", "", 0, ""),
         ("w(1,5,0,0) w(2,5,0,0) r(1,0,1,1) r(1,5,1,2)", "", 0, ""),
+        // No transaction has a number below -1.
         ("w(1,7,0,-2)", "--format isovista", 254, ""),
     ] {
         place.file("h.txt", text.replace(' ', "\n") + "\n");
@@ -182,6 +186,7 @@ fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
 }
 
 /// Returns a run folder of three nodes whose final reads lack the append of 5. `fault` is a line of its history.
+/// `nodes` are the nodes that answer a final read.
 fn forgetful_run(nodes: &[u64], fault: &str) -> Place {
     let mut steps = vec![
         (1, r#"["append",10,5]"#, r#"["append",10,5]"#),
@@ -222,6 +227,7 @@ fn a_lost_commit_is_a_violation_in_a_run_and_a_warning_in_a_file() {
         assert!(left.stdout.contains("The acknowledged append of 5 to key 10 is lost"), "{left:?}");
     }
 
+    // The file alone does not say which reads are final, and serializability lets other reads miss a commit.
     let left = place.harness(&format!("check {RUN}/history.jsonl --json"));
     assert_eq!(left.code, 0, "{left:?}");
     assert!(left.json()["checks"][0]["warnings"].to_string().contains("seems lost"), "{left:?}");
@@ -330,6 +336,8 @@ fn each_register_may_have_had_its_own_first_value() {
 "
         )
     };
+
+    // No transaction writes x or y, so 10 and 20 can only be their initial values.
     place.file("h.edn", read(10));
     let left = place.harness("check h.edn");
     assert_eq!(left.code, 2, "{left:?}");

@@ -102,6 +102,7 @@ fn the_bug_is_found_and_shrunk() {
         assert_eq!(left.code, 0, "{left:?}");
         shrink.assert_shows(&left, &["Shrunk Failed in", "Repeat harness run"]);
     } else {
+        // The budget ends before any trial, so the result is unknown (2).
         let (words, _) = shrink.words.split_once("--budget").unwrap();
         let left = place.harness(&format!("{words} --budget 1us"));
         assert_eq!(left.code, 2, "{left:?}");

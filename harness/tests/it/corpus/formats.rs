@@ -53,6 +53,7 @@ fn each_version_that_is_promised_or_written_has_a_sample() {
     let mut samples = versions_in(stored.directory.path());
     samples.extend(versions_in(&repository().join("reader/testdata/report")));
 
+    // A short night shows which versions this build writes. Its run may be too short to be valid, and exit with 2.
     let fresh = Place::new();
     fresh.file(
         "plan.toml",
@@ -80,6 +81,7 @@ fn stored_messages_and_times_of_logs_are_shown() {
     let page = place.harness("report runs/stale-read -o -").stdout;
     let (_, script) = page.split_once(r#"id="messages-data">"#).unwrap();
     let data: Value = serde_json::from_str(script.split_once("</script>").unwrap().0).unwrap();
+    // The stored `messages.jsonl` has 68 lines after its header.
     assert_eq!(items(&data["messages"]).len(), 68);
 
     let logs = place.harness("logs runs/stale-read --around violation");

@@ -70,5 +70,6 @@ fn a_replay_begins_at_the_first_stored_rate_and_meets_the_stored_crash() {
 
     let left = place.harness("run --replay runs/written-rates --fail-fast --json");
     assert_eq!(select(&left.json(), "failures/*/id"), json!(["crash-ae3a24"]), "{left:?}");
+    // The stored plan has a rate of 20, but the first period of its `rates.json` has 80.
     assert_eq!(place.latest("plan.json")["rate_per_second"], 80);
 }

@@ -99,6 +99,7 @@ fn a_terminal_gets_headings_and_a_pager() {
 #[test]
 fn the_hidden_verb_stays_hidden() {
     let left = Place::new().harness("--help");
+    // `guardian` is the command by which a run starts its supervisor.
     assert!(!left.stdout.contains("guardian"), "{}", left.stdout);
 }
 
@@ -116,6 +117,7 @@ fn completions_and_the_man_page_have_the_flags_of_the_visible_commands() {
 #[test]
 fn verbose_adds_a_log_on_stderr_and_changes_nothing_else() {
     let place = Place::new();
+    // The name has the escape sequence that clears a screen, which the log must show as text.
     place.file("h\x1b[2J", "{\"history\":1,\"workload\":\"kv\"}\n");
     let plain = place.harness("check -q h\x1b[2J");
     assert_eq!(plain.stderr, "");
