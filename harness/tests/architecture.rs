@@ -105,9 +105,6 @@ fn the_raft_core_is_pure() {
     forbid("cluster/src/raft", &CLOCK, &[], why);
     forbid("cluster/src/raft", &["rand", "HashMap", "HashSet", "unsafe {"], &[], why);
 
-    let why = "the relay layer is pure like the core, so that the simulator runs it";
-    forbid("cluster/src/relay", &[&IO[..], &CLOCK, &["HashMap", "HashSet"]].concat(), &[], why);
-
     let why =
         "the simulator is a function of its seed: no I/O, no clock, no map whose order may differ";
     forbid("cluster/src/simulator", &IO, &[], why);

@@ -520,7 +520,9 @@ fn nothing_is_left_of_a_run_that_is_killed() {
         assert!(comes_true(done), "{what}: {:?}", left_behind(&place));
     };
     let is_there = |name: &str| left_behind(&place).iter().any(|line| line.contains(name));
-    wait_until(&|| is_there("/of-a-client") && is_there("tiny_node.py"), "nothing was started");
+    for name in ["tiny_node.py", "/of-a-probe", "/of-a-client"] {
+        wait_until(&|| is_there(name), &format!("{name} was not started"));
+    }
 
     harness.kill().unwrap();
     harness.wait().unwrap();

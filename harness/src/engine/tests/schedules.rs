@@ -1,9 +1,12 @@
 //! Tests written schedules, and rounds that begin whenever the cluster is healthy, in simulated time.
 
 use super::simulation::{Reply, Simulation};
+use faults::Entry;
 use records::moments;
 use records::values::exit::Exit;
+use runner::plans::schedule_text;
 use serde_json::json;
+use std::time::Duration;
 use workloads::KvOperation;
 
 fn repeating(fault: &str) -> String {
@@ -116,5 +119,28 @@ fn a_long_run_keeps_a_given_rate_and_the_claim() {
         let mut plan = run.plan.clone();
         plan.replayed = moments::read(&run.folder).unwrap().unwrap().rounds;
         assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()));
+    }
+}
+
+/// `shrink` hands the faults of a run to its trials as a written schedule.
+#[test]
+fn every_drawn_round_is_read_back() {
+    let system = || Simulation::of_file("probe = 'x'\ndurable = true");
+    let run = system().run("--faults partition,slow,kill,pause --time 40s");
+    let rounds = moments::read(&run.folder).unwrap().unwrap().rounds;
+    assert!(rounds.len() > 10, "{}", rounds.len());
+
+    for round in rounds {
+        let written = schedule_text(&round.schedule.entries);
+        let trial = system().schedule(&written).ending_after(Duration::ZERO).run("--time 1m");
+        let mut read = trial.plan.rounds[0].schedule.entries.clone();
+        read.sort_by_key(|entry| entry.id);
+        assert_eq!(read.len(), round.schedule.entries.len(), "{written}");
+
+        for (read, drawn) in read.into_iter().zip(round.schedule.entries) {
+            // The file holds no seeds, and the parser fills in a shape where none was drawn.
+            let shape = drawn.shape.and(read.shape);
+            assert_eq!(Entry { seed: drawn.seed, shape, ..read }, drawn);
+        }
     }
 }

@@ -250,7 +250,7 @@ mod tests {
 
         // From then on, each operation at the usual rate earns one at the raised rate. So 50,000 take 100 s and 50,000
         // take 10 s, which ends at about 210 s. Without the budget, they would end at 120 s.
-        assert!(seconds(100_000) > 200, "later ones come at no more than the usual 500 a second");
+        assert!(seconds(100_000) > 200, "later, only every second operation comes sooner");
     }
 
     #[test]

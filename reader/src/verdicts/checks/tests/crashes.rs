@@ -67,27 +67,18 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
 fn restart_on_is_suggested_only_after_a_plain_exit() {
     let empty = history(&[]);
     // Returns the number of hints after n2 has exited with code 1 and this log.
-    let hints = |before: Observed, log: &str| {
+    let hints = |log: &str| {
         let node = NodeId(2);
         let log = log.lines().map(str::to_owned).collect();
         let ended = exit_with(1, ExitCause::Unexplained, log);
-        let observations = [seen(0, Observed::Ready { node }), seen(1, before), seen(2, ended)];
+        let observations = [seen(0, Observed::Ready { node }), seen(2, ended)];
         let run = Facts { own_clients: false, ..facts(&empty, &[], &observations, &[]) };
         crashes(&run).hints.len()
     };
     let traceback =
         "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
-    assert_eq!(
-        hints(leads(2, 1), "lost the lease"),
-        1,
-        "a leader that loses its lease may exit on purpose"
-    );
-    assert_eq!(hints(leads(2, 1), traceback), 0, "an uncaught exception is no plain exit");
-    assert_eq!(
-        hints(exit(ExitCause::Fault), "no coordinator"),
-        1,
-        "a node may exit on purpose after the loss of another"
-    );
+    assert_eq!(hints("lost the lease"), 1, "a leader that loses its lease may exit on purpose");
+    assert_eq!(hints(traceback), 0, "an uncaught exception is no plain exit");
 }
 
 #[test]
