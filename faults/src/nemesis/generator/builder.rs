@@ -47,12 +47,11 @@ pub(super) struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    /// Returns the faults of a round, or `None` if a required step is impossible. A `plain` round has no optional step.
-    pub(super) fn build(mut self, recipe: &Recipe, is_plain: bool) -> Option<Vec<Entry>> {
+    /// Returns the faults of a round, or `None` if a required step is impossible.
+    pub(super) fn build(mut self, recipe: &Recipe) -> Option<Vec<Entry>> {
         let stirring = if recipe.is_stirred { &STIRRING[..] } else { &[] };
         for step in recipe.steps.iter().chain(stirring) {
-            let is_wanted =
-                step.chance.is_none_or(|percent| !is_plain && self.random.chance(percent));
+            let is_wanted = step.chance.is_none_or(|percent| self.random.chance(percent));
             let is_added = is_wanted && (0..STEP_DRAWS).any(|_| self.try_to_add(step).is_some());
             if !is_added && step.chance.is_none() {
                 return None;

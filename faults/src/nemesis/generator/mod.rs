@@ -34,7 +34,7 @@ use times::Pace;
 const STREAM: u64 = 107;
 /// The factor for the weight of a row that has not been played.
 const UNPLAYED: u64 = 2;
-/// The factor for a row that the run owes, or that has an untested class.
+/// The factor for a row that the run owes, such as that of an untested class.
 const OWED: u64 = 4;
 /// The further factor for such a row once the time is short.
 const URGENT: u64 = 1 << 16;
@@ -216,8 +216,12 @@ impl<'a> Generator<'a> {
         if !row.is_played {
             weight *= UNPLAYED;
         }
-        let is_owed = row.recipe.is_owed && !row.is_played;
-        if is_owed || row.classes.iter().any(|class| self.owes_class(class)) {
+        // A recipe is no sure test of a class, because its other faults may keep the class from having an effect.
+        let is_owed = match row.subject {
+            Some(fault) => self.owes_class(fault.name()),
+            None => row.recipe.is_owed && !row.is_played,
+        };
+        if is_owed {
             weight *= if is_short { OWED * URGENT } else { OWED };
         }
         weight
@@ -243,7 +247,7 @@ impl<'a> Generator<'a> {
     /// Returns a round of a row that ends within `left`, and notes it as played. A single fault lasts `attempt` times
     /// as long as usual.
     fn play_row(&mut self, place: usize, attempt: u32, left: Duration) -> Option<Round> {
-        let mut entries = self.draw_entries(place, attempt)?;
+        let mut entries = self.draw_entries(place)?;
         let Row { recipe, subject, kind, ref classes, .. } = self.table[place];
         let settings = &self.kinds[kind];
 
@@ -310,12 +314,9 @@ impl<'a> Generator<'a> {
     }
 
     /// Draws the faults of a row, with the load of the clients.
-    fn draw_entries(&mut self, place: usize, attempt: u32) -> Option<Vec<Entry>> {
+    fn draw_entries(&mut self, place: usize) -> Option<Vec<Entry>> {
         let Row { recipe, subject, kind, .. } = self.table[place];
         let classes = subject.map_or_else(|| self.draw_theme(kind), |fault| vec![fault]);
-        // Other faults may keep a class from its first effect.
-        let is_plain =
-            attempt > 1 || subject.is_some_and(|fault| self.untested.contains_key(fault.name()));
         let builder = Builder {
             settings: &self.kinds[kind],
             playback: self.playback,
@@ -327,7 +328,7 @@ impl<'a> Generator<'a> {
             entries: Vec::new(),
             places: Vec::new(),
         };
-        let mut entries = builder.build(recipe, is_plain)?;
+        let mut entries = builder.build(recipe)?;
 
         // A class may need writes for its first effect, and a rebuilt node to show that it follows.
         let is_untested = |entry: &Entry| self.untested.contains_key(entry.fault.as_str());

@@ -24,7 +24,7 @@ pub(super) static RECIPES: &[Recipe] = &[
     // The new leader is hit before its first entry has reached all nodes.
     recipe(
         "new-leader-fails",
-        14,
+        20,
         &[
             DEPOSE,
             any(OneOf(&[
@@ -367,15 +367,6 @@ pub(super) static RECIPES: &[Recipe] = &[
             divide(OneWayIn, Leader).lasts(250, 250),
             divide(OneWayOut, Leader).same_as(0).at(20, 70).lasts(560, 560),
             divide(OneWayIn, Leader).same_as(0).at(274, 274).lasts(360, 360),
-        ],
-    ),
-    // A deposed leader returns with a long uncommitted log, while its successor has committed only a little.
-    recipe(
-        "long-log-campaigns",
-        12,
-        &[
-            divide(Halves, Leader).lasts(480, 535),
-            isolate(Leader).before_heal(0, 5, 60).lasts(600, 625),
         ],
     ),
     // A deposed leader returns to a leader whose first append lies beyond the point where their logs part.

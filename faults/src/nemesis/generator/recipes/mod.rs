@@ -25,8 +25,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Recipe> {
 }
 
 /// The recipe that has a row for each class of the run.
-pub(super) static ONE_CLASS: Recipe =
-    recipe("", 2, &[any(Subject).length(Brief), DEPOSE.inside(0).sometimes(50)]);
+pub(super) static ONE_CLASS: Recipe = recipe("", 2, &[any(Subject).length(Brief)]);
 
 /// The steps that follow those of a [stirred](Recipe::is_stirred) recipe. A node reads its files only at a start, and the
 /// next snapshot would replace the files that a faulty recovery has damaged.
@@ -108,11 +107,11 @@ const FOLLOWERS_RETURN_FIRST: &[Step] = &[
 
 static GENERAL: &[Recipe] = &[
     // The first of these rows that a run has measures the failover time.
-    recipe(Round::FAILOVER, 14, &[isolate(Leader).lasts(1000, 1250)]).needs(Need::Leader).owed(),
-    recipe(Round::FAILOVER, 12, &[fault(PAUSE, Leader).lasts(1000, 1250)])
+    recipe(Round::FAILOVER, 20, &[isolate(Leader).lasts(1000, 1250)]).needs(Need::Leader).owed(),
+    recipe(Round::FAILOVER, 25, &[fault(PAUSE, Leader).lasts(1000, 1250)])
         .needs(Need::Leader)
         .owed(),
-    recipe(Round::FAILOVER, 10, &[fault(KILL, Leader).lasts(1000, 1250)])
+    recipe(Round::FAILOVER, 15, &[fault(KILL, Leader).lasts(1000, 1250)])
         .needs(Need::Leader)
         .owed(),
     recipe(
@@ -130,7 +129,7 @@ static GENERAL: &[Recipe] = &[
     // Loses the writes that were acknowledged just before. The time varies, so that it meets any phase of a periodic flush.
     recipe(
         Round::OUTAGE,
-        14,
+        30,
         &[any(FirstOf(&[
             fault(POWER_LOSS, All).with(r#"{"slow_ms":200}"#),
             fault(CRASH, All).with(consensus::TOGETHER),
@@ -206,7 +205,7 @@ static GENERAL: &[Recipe] = &[
     // Each leader is deposed as its predecessor returns, so the nodes hold unfinished work of several leaders.
     recipe(
         "succession",
-        20,
+        40,
         &[
             DEPOSE.at(100, 200).lasts(750, 1250),
             DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250),
@@ -230,17 +229,7 @@ static GENERAL: &[Recipe] = &[
     )
     .needs(Need::Leader)
     .under(Work::Heavy(Contention)),
-    recipe("followers-return-first", 12, FOLLOWERS_RETURN_FIRST).under(Work::Heavy(Growth)),
-    recipe(
-        "leader-returns-first",
-        12,
-        &[
-            isolate(Leader).resetting().at(100, 100).lasts(500, 1000),
-            ABSENCE.at(100, 100).lasts(1800, 2000),
-        ],
-    )
-    .needs(Need::Leader)
-    .under(Work::Heavy(Growth)),
+    recipe("followers-return-first", 50, FOLLOWERS_RETURN_FIRST).under(Work::Heavy(Growth)),
     // A minority misses writes, and returns as all others crash. Only one of these restarts, and must have kept the writes.
     recipe(
         "swap",
@@ -276,7 +265,7 @@ static RAFT: &[Recipe] = &[
     // Holds the requests for votes until two candidates meet, and crashes the voter between the two.
     recipe(
         "rivals",
-        100,
+        200,
         &[
             SILENCE.at(100, 100).lasts(625, 625),
             fault(MESSAGE, All).with(r#"{"hold":"votes"}"#).at(100, 100).lasts(2000, 2000),
@@ -287,7 +276,7 @@ static RAFT: &[Recipe] = &[
     // An answer may come after its candidate has begun the next election.
     recipe(
         "late-votes",
-        100,
+        150,
         &[
             SILENCE.at(100, 100).lasts(625, 625),
             any(OneOf(&[
