@@ -8,7 +8,7 @@ use crate::output::terminal::{style::Style, summary};
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
-use history::{Header, History, Nanos, NodeId, Order};
+use history::{Nanos, NodeId};
 use records::{Observation, Observed};
 use serde_json::{Value, json};
 
