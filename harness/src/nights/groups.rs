@@ -45,6 +45,7 @@ impl<'a> Occurrence<'a> {
         ranked.into_iter().map(|(_, seen)| seen).collect()
     }
 
+    /// Returns whether the finding is counted under another kind of failure than its own.
     pub(super) fn is_under_neighbour(&self) -> bool {
         *self.counted_as != self.failure.signature.kind
     }

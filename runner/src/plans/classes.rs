@@ -101,17 +101,14 @@ pub(super) fn find_faults(
         selected.exclude(word.trim())?;
     }
 
-    let has_known_timers = system.profile().nodes.takes_settings;
     let plays_every_class = has_fast_rounds || request.min_time.is_some();
     if request.drawn_faults() == Some("swarm") {
         let usable = selected.classes;
-        (selected.classes, selected.intensities) =
-            choice::swarm(&usable, request.time, has_known_timers, seed);
+        (selected.classes, selected.intensities) = choice::swarm(&usable, request.time, seed);
         selected.swarm = usable;
     } else if !plays_every_class {
         let uses_udp = system.profile().uses_udp;
-        let (drawn, left_out) =
-            choice::some_of_all(selected.classes, uses_udp, request.time, has_known_timers, seed);
+        let (drawn, left_out) = choice::some_of_all(selected.classes, uses_udp, request.time, seed);
         selected.classes = drawn;
         selected.omitted.extend(left_out);
     }

@@ -233,6 +233,7 @@ impl Image {
         Ok(())
     }
 
+    /// Returns whether the image holds a file that looks like a secret.
     fn has_private_file(&self) -> bool {
         let directory = std::env::current_dir().unwrap_or_default();
         self.entries.iter().any(|(path, entry)| {

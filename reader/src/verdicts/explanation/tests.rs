@@ -494,9 +494,11 @@ fn a_divergence_names_the_first_faults_since_it_can_have_begun() {
     for (case, seen, expected) in [
         // Without a known beginning, the latest faults are named.
         ("no bound", vec![], [540, 520, 500]),
-        // The nodes agreed at 150 ms, and the first write that differs came at 250 ms.
+        // The nodes agreed at 150 ms.
         ("an agreement", vec![agreement.clone()], [200, 300, 400]),
+        // The first write that differs came at 250 ms.
         ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], [300, 400, 500]),
+        // No client wrote 7, so no write tells when the difference began.
         ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], [540, 520, 500]),
     ] {
         let time = Nanos(150_000_000);

@@ -16,10 +16,8 @@ use records::values::seed::Seed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The run time needed per fault class, if the harness sets the timers of the nodes.
-const TIME_PER_CLASS: Duration = Duration::from_secs(3);
-/// The run time needed per fault class on any other system. Its restarts and recoveries take seconds.
-const TIME_PER_SLOW_CLASS: Duration = Duration::from_secs(6);
+/// The run time needed per fault class. Its own round and the recovery take up to half of it, and recipes get the rest.
+const TIME_PER_CLASS: Duration = Duration::from_secs(6);
 /// The cluster sizes to choose from, weighted by repetition. Some bugs need an even number of nodes, and some need a
 /// quorum of only two.
 pub(super) const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
@@ -74,7 +72,6 @@ pub(super) fn some_of_all(
     available: Vec<String>,
     uses_udp: bool,
     time: Duration,
-    has_known_timers: bool,
     seed: Seed,
 ) -> (Vec<String>, Vec<Omission>) {
     let is_core = |fault: &dyn Fault| {
@@ -85,7 +82,7 @@ pub(super) fn some_of_all(
     let (core, others): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));
 
-    let places_for_others = fitting(time, has_known_timers).saturating_sub(core.len());
+    let places_for_others = fitting(time).saturating_sub(core.len());
     let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);
 
     let count = core.len() + drawn.len();
@@ -110,7 +107,6 @@ pub(super) fn some_of_all(
 pub(super) fn swarm(
     available: &[String],
     time: Duration,
-    has_known_timers: bool,
     seed: Seed,
 ) -> (Vec<String>, BTreeMap<String, Intensity>) {
     let mut random = Random::new(seed.derive("swarm"), 0);
@@ -124,8 +120,7 @@ pub(super) fn swarm(
             drawn.push(class);
         }
     }
-    let chosen: BTreeSet<String> =
-        drawn.into_iter().take(fitting(time, has_known_timers)).collect();
+    let chosen: BTreeSet<String> = drawn.into_iter().take(fitting(time)).collect();
 
     let mut intensities = BTreeMap::new();
     for class in &chosen {
@@ -140,9 +135,8 @@ pub(super) fn swarm(
 }
 
 /// Returns how many classes fit well into a run, at least one.
-fn fitting(time: Duration, has_known_timers: bool) -> usize {
-    let each = if has_known_timers { TIME_PER_CLASS } else { TIME_PER_SLOW_CLASS };
-    usize::try_from(time.as_millis() / each.as_millis()).unwrap_or(usize::MAX).max(1)
+fn fitting(time: Duration) -> usize {
+    usize::try_from(time.as_millis() / TIME_PER_CLASS.as_millis()).unwrap_or(usize::MAX).max(1)
 }
 
 /// Deals `count` values to each consecutive seed, as from a deck of cards that is reshuffled when it runs out. A series

@@ -39,18 +39,18 @@ fn consecutive_seeds_share_out_all_values() {
 fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
     let mut played = BTreeSet::new();
     for seed in 0..(all().len() as u64 - 7).div_ceil(3) {
-        let (chosen, left) = some_of_all(all(), false, Duration::from_secs(30), true, Seed(seed));
+        let (chosen, left) = some_of_all(all(), false, Duration::from_secs(60), Seed(seed));
         assert_eq!(
             (chosen.len(), left.len()),
             (10, all().len() - 10),
-            "30 s fit ten classes: the seven core classes and three others"
+            "60 s fit ten classes: the seven core classes and three others"
         );
         for core in ["partition", "kill", "pause", "power-loss", "slow", "transfer", "snapshot"] {
             assert!(chosen.contains(&core.to_owned()), "{core}");
         }
         assert_eq!(
             left[0].reason,
-            "30s has room for only 10 of the classes; a longer `--time` tests more"
+            "1m has room for only 10 of the classes; a longer `--time` tests more"
         );
         played.extend(chosen);
     }
@@ -61,7 +61,6 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         all(),
         false,
         super::TIME_PER_CLASS * u32::try_from(all().len()).unwrap(),
-        true,
         Seed(1),
     );
     assert_eq!(
@@ -69,13 +68,6 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         (all().len(), 0),
         "with enough time, no class is left out"
     );
-}
-
-#[test]
-fn a_system_with_unknown_timers_gets_fewer_classes() {
-    let chosen =
-        |seconds| some_of_all(all(), false, Duration::from_secs(seconds), false, Seed(1)).0;
-    assert_eq!([30, 60].map(|seconds| chosen(seconds).len()), [7, 10], "seven are core classes");
 }
 
 #[test]
@@ -99,9 +91,8 @@ fn half_of_all_clusters_have_five_nodes() {
 fn nodes_that_use_udp_always_get_the_faults_of_packets() {
     let available = [all(), vec!["packet-loss".to_owned()]].concat();
     let seeds_with_loss = |uses_udp| {
-        let time = Duration::from_secs(20);
-        let chosen =
-            (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, true, Seed(seed)));
+        let time = Duration::from_secs(40);
+        let chosen = (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, Seed(seed)));
         chosen.filter(|(classes, _)| classes.iter().any(|class| class == "packet-loss")).count()
     };
     // Without UDP, `packet-loss` competes with the other classes, and only a few of the 20 seeds draw it.

@@ -451,7 +451,7 @@ fn a_class_can_be_left_out_of_all_and_swarm() {
 
 #[test]
 fn a_swarm_is_some_of_all_by_the_seed() {
-    let all = resolve("--faults all --time 60s --election 300ms").unwrap();
+    let all = resolve("--faults all --time 3m --election 1s").unwrap();
     let mut sizes = std::collections::BTreeSet::new();
     let mut intensities = std::collections::BTreeSet::new();
     for seed in 1..60 {
