@@ -59,7 +59,8 @@ struct Row {
     subject: Option<&'static dyn Fault>,
     /// The index of the kind of node.
     kind: usize,
-    /// The classes that each round of the row has.
+    /// The classes that each round of the row surely tests. The other faults of a combination may keep a class from
+    /// having an effect, so only single faults have any.
     classes: Vec<&'static str>,
     is_played: bool,
 }
@@ -99,7 +100,7 @@ impl<'a> Generator<'a> {
                 if recipe.name != Round::OUTAGE
                     || table.iter().all(|row: &Row| row.recipe.name != Round::OUTAGE)
                 {
-                    table.push(row(recipe, None, certain_classes(recipe, settings)));
+                    table.push(row(recipe, None, tested_classes(recipe, settings)));
                 }
             }
             for fault in settings.faults().unwrap_or_default() {
@@ -151,8 +152,8 @@ impl<'a> Generator<'a> {
         let turn =
             *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
         let is_single = |row: &Row| {
-            let is_whole_test = row.recipe.is_owed && row.recipe.need != Some(Need::Shutdown);
-            row.classes == [class] && (is_whole_test || row.subject.is_some())
+            // An orderly stop tests less than a kill.
+            row.classes == [class] && row.recipe.need != Some(Need::Shutdown)
         };
         let mut places =
             Vec::from_iter((0..self.table.len()).filter(|place| is_single(&self.table[*place])));
@@ -216,7 +217,6 @@ impl<'a> Generator<'a> {
         if !row.is_played {
             weight *= UNPLAYED;
         }
-        // A recipe is no sure test of a class, because its other faults may keep the class from having an effect.
         let is_owed = match row.subject {
             Some(fault) => self.owes_class(fault.name()),
             None => row.recipe.is_owed && !row.is_played,
@@ -405,11 +405,13 @@ fn available_classes(step: &Step, settings: &Settings) -> Vec<&'static str> {
     }
 }
 
-/// Returns the classes that every round of a recipe has, unless a moment does not come.
-fn certain_classes(recipe: &Recipe, settings: &Settings) -> Vec<&'static str> {
-    let required = recipe.steps.iter().filter(|step| step.chance.is_none() && step.wait.is_none());
-    let choices = required.map(|step| available_classes(step, settings));
-    choices.filter_map(|classes| <[_; 1]>::try_from(classes).ok()).flatten().collect()
+/// Returns the class of an owed recipe with a single fault, unless the fault has a choice of classes.
+fn tested_classes(recipe: &Recipe, settings: &Settings) -> Vec<&'static str> {
+    let classes = match recipe.steps {
+        [step] if recipe.is_owed => available_classes(step, settings),
+        _ => Vec::new(),
+    };
+    if classes.len() == 1 { classes } else { Vec::new() }
 }
 
 /// Delays a round by twice the length of its faults, because a single node serves nothing during most of them.

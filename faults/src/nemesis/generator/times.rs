@@ -31,8 +31,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Returns the pace of a recipe. It becomes shorter on a fast system. On a slow one, it becomes longer only if it
-    /// hits the leader, because other faults have the same effect there.
+    /// Returns the pace of a recipe. It becomes shorter on a fast system. On a slow one, it becomes longer only if a
+    /// step names the leader, because other faults need not outlast an election.
     pub(super) fn new(recipe: &Recipe, failover: Duration, election: Option<Duration>) -> Self {
         let speed = match election {
             Some(election) => election.div_duration_f64(USUAL_ELECTION),

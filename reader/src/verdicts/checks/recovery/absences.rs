@@ -83,9 +83,8 @@ impl<'a> Finder<'a> {
         let end = self.first_return(fault, &away).map_or(end, |time| time.min(end));
 
         // An answer that names no node may come from a leader that is cut off, and that clients still reach.
-        let has_replaced_leader = self.has_replaced_leader(fault, &away, end);
         let is_led_by_others = self.leader_at(end).is_some_and(|leader| !away.contains(&leader));
-        let counts_unnamed = fault.cut.is_empty() || has_replaced_leader || is_led_by_others;
+        let counts_unnamed = fault.cut.is_empty() || is_led_by_others || self.is_measured(fault);
 
         // An answer just before the recorded end may already have needed the heal.
         let is_by_others = |attempt: &Attempt<'_>| {
@@ -95,7 +94,7 @@ impl<'a> Finder<'a> {
         };
         let first_change = self.attempts(fault.start, end).find(is_by_others);
         let served_after = first_change.map(|attempt| time_between(fault.start, attempt.ended));
-        let is_failover = served_after.is_some() && has_replaced_leader;
+        let is_failover = served_after.is_some() && self.has_replaced_leader(fault, &away, end);
 
         let alone_until = self.alone_until(fault, end);
         let time_alone = alone_until.map_or(Duration::ZERO, |to| time_between(fault.start, to));
@@ -115,13 +114,16 @@ impl<'a> Finder<'a> {
 
     /// Returns whether the leader was among the nodes that were `away`, and had a successor by `end`.
     fn has_replaced_leader(&self, fault: &Injection, away: &[NodeId], end: Nanos) -> bool {
-        let is_measured =
-            |receipt: &Receipt| receipt.id == fault.id && receipt.failover().is_some();
         let is_away = |leader: NodeId| away.contains(&leader);
         // Without a probe, the change that another node has acknowledged shows the successor.
         let has_successor = self.leaders.is_empty() || !self.leader_at(end).is_some_and(is_away);
-        self.receipts.iter().any(is_measured)
+        self.is_measured(fault)
             || (self.leader_at(fault.began).is_some_and(is_away) && has_successor)
+    }
+
+    /// Returns whether the run has timed a failover during the fault. Without a probe, all writes had stopped for a while.
+    fn is_measured(&self, fault: &Injection) -> bool {
+        self.receipts.iter().any(|receipt| receipt.id == fault.id && receipt.failover().is_some())
     }
 
     /// Returns the node that led at `time`, by the probes or else by the last changes.

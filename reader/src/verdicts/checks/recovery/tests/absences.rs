@@ -13,7 +13,9 @@ use workloads::Properties;
 fn is_served(fault: Injection, write: &'static str) -> bool {
     let stored = include_str!("../../../../../testdata/report/valid/plan.json");
     let plan = PlanRecord { nodes: 3, ..serde_json::from_str(stored).unwrap() };
-    let run = Run { injections: vec![fault], ..Run::new().with(6..7, write) };
+    // The 12 earlier writes make n1 the leader.
+    let led_by_n1 = (0..3).fold(Run::new(), |run, _| run.with(1..5, "write a ok"));
+    let run = Run { injections: vec![fault], ..led_by_n1.with(6..7, write) };
     run.judge(|facts| {
         let evidence = Evidence::of(Facts { nodes: 3, ..*facts });
         let claim = claim(&evidence.facts, &Properties::DEFAULT, &[]);

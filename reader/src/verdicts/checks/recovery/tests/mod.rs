@@ -1,4 +1,4 @@
-//! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
+//! Tests the state machine through the check. By default, a run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
 mod absences;
 mod after_crash;
