@@ -174,14 +174,14 @@ static GENERAL: &[Recipe] = &[
     // Much maintenance makes only the writes that a node makes all the time, so one row crashes it by the clock.
     recipe(
         "maintenance",
-        12,
+        30,
         &[any(Maintenance).at(200, 200), BRIEF_CRASH.same_as(0).at(202, 350)],
     )
     .under(Work::Random)
     .unscaled(),
     recipe(
         "strike-in-maintenance",
-        16,
+        30,
         &[
             any(Maintenance).at(200, 200),
             BRIEF_CRASH.same_as(0).at(200, 200).awaiting(Wait::Provoked(800)),
@@ -194,7 +194,7 @@ static GENERAL: &[Recipe] = &[
         .under(Work::Heavy(Growth)),
     recipe(
         "strike-in-catch-up",
-        7,
+        10,
         &[
             ABSENCE.length(Long),
             BRIEF_CRASH.same_as(0).after(0, 0, 0).awaiting(Wait::Provoked(2000)),
@@ -219,11 +219,12 @@ static GENERAL: &[Recipe] = &[
     // Each leader returns during the election. All nodes then vote, so rival candidates can each hope for a majority.
     recipe(
         "contests",
-        12,
+        25,
         &[
             SILENCE.at(100, 200).lasts(300, 650),
             SILENCE.after(LAST, 300, 650).lasts(300, 650),
             SILENCE.after(LAST, 300, 650).lasts(300, 650),
+            SILENCE.after(LAST, 300, 650).lasts(300, 650).sometimes(50),
             DELAYS.sometimes(100),
         ],
     )
