@@ -154,14 +154,6 @@ fn true_kind(bug: Bug) -> Option<FailureKind> {
     }
 }
 
-/// Not every run has the fault that a bug needs, and a stale read also needs a write while its node is cut off.
-fn least_percent_found(bug: Bug) -> usize {
-    match bug {
-        Bug::StaleWhileCutOff | Bug::StuckAfterPause | Bug::LosesDataWithLeader => 70,
-        _ => 90,
-    }
-}
-
 #[test]
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
@@ -179,9 +171,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
         if bug == Bug::DivergesInRestart {
             system = system.digesting_at_indexes();
         }
-        // A short plan would spend its time on testing each class.
-        let system = system.ending_after(Duration::from_secs(14)).fail_fast();
-        let run = system.run(&format!("{FLAGS} --seed {seed}"));
+        let run = system.fail_fast().run(&format!("{FLAGS} --seed {seed}"));
 
         let counts = &mut all_counts[seed % Bug::ALL.len()];
         counts.runs += 1;
@@ -217,12 +207,9 @@ fn explanations_are_true_and_name_the_planted_cause() {
         eprintln!("{bug:?}: {counts:?}");
     }
     for (bug, counts) in Bug::ALL.into_iter().zip(all_counts) {
-        assert!(
-            counts.found * 100 >= counts.runs * least_percent_found(bug),
-            "{bug:?}: {counts:?}"
-        );
+        assert!(counts.found * 100 >= counts.runs * 90, "{bug:?}: {counts:?}");
         assert_eq!(counts.misnamed, 0, "{bug:?}: {counts:?}");
-        assert!(counts.undecided * 5 <= counts.runs, "{bug:?}: {counts:?}");
+        assert!(counts.undecided * 10 <= counts.runs, "{bug:?}: {counts:?}");
     }
 
     let count = named.iter().filter(|is_named| **is_named).count();
