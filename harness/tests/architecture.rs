@@ -72,7 +72,7 @@ fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Fails and lists every place where one of `words` appears in shipped code under the `folders`, which spaces separate.
-/// Skips the files whose paths begin with an item of `except`. `why` is the message of the failure.
+/// Skips a file if its path begins with an item of `except`. `why` is the message of the failure.
 fn forbid(folders: &str, words: &[&str], except: &[&str], why: &str) {
     let mut found = Vec::new();
     for (path, text) in folders.split(' ').flat_map(sources) {

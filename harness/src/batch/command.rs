@@ -162,7 +162,7 @@ mod tests {
             ("rate", "", false, "a higher rate gives other races"),
             ("seed", "no FUSE", false, "the machine lacked a class"),
         ] {
-            // Any value but 60 would do. `more` is what decides a run besides its flags.
+            // 70 differs from the usual value of 60. `more` holds the inputs of a run that are not flags.
             let other = usual.clone().with(flag, 70).setup(more);
             assert_eq!(other == usual.setup(""), is_alike, "{why}");
         }

@@ -110,7 +110,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
 
 #[test]
 fn a_restore_is_refused_if_its_state_cannot_be_compared() {
-    // The error lists the workloads whose state can be compared, and `bank` is not among them.
+    // `restore` cannot compare the state of `bank`, so the error lists the workloads that it supports.
     let left = Place::new().harness("run --faults restore --workload bank");
     assert!(left.code != 0 && left.stderr.contains("`rw-register`"), "{left:?}");
 }

@@ -163,7 +163,7 @@ fn what_windows_programs_save_is_read() {
 #[test]
 fn another_form_of_a_history_is_named_with_what_to_do() {
     let place = Place::new();
-    // The form at index 2 is `txt`, whose cells are separated by tabs.
+    // The form at index 2 is `txt`, which separates its cells by tabs.
     place.file("h.csv", forms("7")[2].1.replace('\t', ";"));
     let left = place.harness("check h.csv");
     refused(&left, "h.csv has semicolons between its cells (line 1)");

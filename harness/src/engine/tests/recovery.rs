@@ -216,7 +216,7 @@ fn has_seen_failover(run: &SimulatedRun) -> bool {
     run.published("recovery")["failover_seen"] == true
 }
 
-/// The keys of a system that claims to serve again within 5 s, and whose nodes report their roles.
+/// The keys of a system that claims to serve again within 5 s. Its nodes report their roles.
 const LIMIT: &str = "recovery_limit = '5s'\nprobe = 'x'\n";
 const PARTITION: &str = "fault = 'partition'";
 

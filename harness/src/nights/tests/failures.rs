@@ -35,7 +35,8 @@ fn six_runs(kinds: &[&str]) -> Vec<RunRecord> {
     vec![run(kinds, "partition"); 6]
 }
 
-/// Returns a night whose plan has these `flags` in TOML, and lists the id `known`. No failure has the id `none`.
+/// Returns a night of these runs. Its plan has `flags`, written in TOML, and lists the failure id `known`.
+/// Pass `"none"` as `known` to accept no failure.
 fn planned(flags: &str, known: &str, runs: Vec<RunRecord>) -> NightJournal {
     let mut night = night(1, runs);
     let plan = format!("[[runs]]\n{flags}\n[[known]]\nid = '{known}'\nreason = 'bug 7'");

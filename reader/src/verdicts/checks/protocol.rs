@@ -182,7 +182,7 @@ mod tests {
     fn what_was_not_read_to_its_end_is_not_called_right() {
         let right = (0, false, &[][..]);
         let cut = (0, true, &[][..]);
-        // A node without a report counts as not read, like one whose output was cut.
+        // A node counts as not read if it has no report, or if its output was cut.
         for (nodes, who) in
             [(&[][..], "n1 and n2"), (&[right][..], "n2"), (&[cut, right][..], "n1")]
         {
