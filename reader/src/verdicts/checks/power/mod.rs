@@ -14,7 +14,7 @@ use workloads::{NeededAnswer, WorkloadCoverage};
 /// After this many errors and no success, more attempts are unlikely to succeed.
 const ENOUGH_ERRORS: u64 = 20;
 
-/// A function that is not among this many operations of the work may belong only to the final reads.
+/// A read that is not among this many operations of the work may belong only to the final reads.
 const ENOUGH_OPERATIONS: usize = 100;
 
 /// What messages call the operations that were invoked while clients worked.
@@ -94,12 +94,11 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64, is_halte
     }
 
     check.warnings.extend(functions::warnings(facts, &work));
-    let may_come_later = has_ended_before_final_reads(facts) && work.len() >= ENOUGH_OPERATIONS;
     for f in facts.functions {
         let subject = Subject::Case((*f).to_owned());
         if !power.never_issued.iter().any(|never| never == f) {
             check.tested.insert(subject);
-        } else if !may_come_later {
+        } else if !may_come_in_final_reads(f, facts, &work) {
             let doubt = Doubt::untested(subject, format!("no {f} was issued"), Doubt::MORE_TIME);
             check.add_doubt(doubt.with_turn(Turn::Operations));
         }
@@ -136,9 +135,12 @@ fn valid_message(
     message
 }
 
-/// Returns whether the work began but the final reads did not. Some functions are only invoked in the final reads.
-fn has_ended_before_final_reads(facts: &Facts<'_>) -> bool {
-    facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none()
+/// Returns whether the final reads are still to come, and may invoke the function `f`, which the `work` lacks.
+fn may_come_in_final_reads(f: &str, facts: &Facts<'_>, work: &[&Operation]) -> bool {
+    let is_read = f == "drain" || facts.properties().reads.contains(&f);
+    let are_to_come =
+        facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none();
+    is_read && are_to_come && work.len() >= ENOUGH_OPERATIONS
 }
 
 /// Returns the operations that were invoked while clients worked. Those before the work, and those of the recovery and

@@ -23,6 +23,23 @@ fn power_wants_every_function_to_succeed_once() {
     assert_eq!(judge(&[]).verdict(), Verdict::Unknown);
 }
 
+/// A run without `--time` goes on while a doubt has a turn.
+#[test]
+fn a_run_in_progress_waits_for_each_function_that_the_final_reads_cannot_bring() {
+    let history = history(&[("write", 1, 1, 2, Kind::Ok); 100]);
+    let work = [seen(0, Observed::Phase { phase: Phase::Work })];
+
+    for (f, goes_on, why) in [
+        ("revoke", true, "a rare change comes only in the work"),
+        ("drain", false, "only the final reads drain a queue"),
+        ("read", false, "a workload may read only at the end"),
+    ] {
+        let facts = Facts { functions: &["write", f], ..facts(&history, &[], &work, &[]) };
+        let doubts = power(&facts, 0, false).doubts;
+        assert_eq!(doubts.iter().any(|doubt| doubt.turn.is_some()), goes_on, "{why}");
+    }
+}
+
 #[test]
 fn a_system_without_compare_and_set_is_not_weak() {
     // The only compare-and-set fails with this error.
