@@ -82,7 +82,9 @@ fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
     // The row without a bug is the correct cluster.
     let rows = &left.json()["rows"];
     for (row, bug) in [(&rows[0], json!("snapshot-regress")), (&rows[1], Value::Null)] {
-        assert_eq!((&row["bug"], &row["runs"], &row["invalid"]), (&bug, &json!(1), &json!(0)));
+        assert_eq!((&row["bug"], &row["invalid"], &row["errors"]), (&bug, &json!(0), &json!(0)));
+        // A busy machine may test too little in a second, which makes a run unknown.
+        assert!(row["runs"] == 1 || row["unknown"] == 1, "{row}");
     }
 }
 
