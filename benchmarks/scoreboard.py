@@ -5,7 +5,9 @@
 
 A blind run has `--faults all --fail-fast`. Several programs take turns, with the same seeds. A miss counts as the whole
 run, and a finding as at least a second.
-Tune the search on `--half tuning`, and report `--half report`. Each family of bugs was dealt to the halves in alphabetical order.
+
+The sets `first` and `second` are halves, to which each family of bugs was dealt in alphabetical order. The weights of the search
+are tuned on them. Never tune on the set `unseen`, which shows whether a gain carries over.
 
 Needs root or user namespaces, and grpcio-tools for the family `raft`. The family `published` runs through .ci/published;
 set RELEASES to a folder in which the old releases may stay.
@@ -30,6 +32,15 @@ FAMILIES = {
         quorum-minus-one readindex-no-term retry-double-apply stale-vote vote-before-fsync vote-lost-on-restart""",
     "raft": "double-vote early-ack figure-8 forgotten-vote kept-tail local-read no-sync stale-vote vote-by-length",
     "published": "duckdb-14785 etcd-11888 etcd-15247 etcd-15271 nats-4320 postgres-g2 pysyncobj-202 redis-10737",
+}
+# Further bugs of the family `reference` that its system file can show.
+UNSEEN = """apply-stops-at-noop enospc-ack fsync-retry lease-no-margin pre-vote-counts read-after-step-down readindex-early-ack
+    replay-uncommitted retry-forgets-answer snapshot-drops-sessions snapshot-in-place snapshot-not-retried snapshot-off-by-one
+    snapshot-regress stale-ae-reply stale-append torn-tail-is-damage"""
+SETS = {
+    "first": [(family, bug) for family, names in FAMILIES.items() for bug in names.split()[0::2]],
+    "second": [(family, bug) for family, names in FAMILIES.items() for bug in names.split()[1::2]],
+    "unseen": [("reference", bug) for bug in UNSEEN.split()],
 }
 # The flags that start a system with a planted bug.
 PLANTED = {
@@ -114,7 +125,7 @@ def print_table(times: dict[Run, float | None], programs: list[Path]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("programs", nargs="+", type=lambda path: Path(path).resolve(), metavar="HARNESS")
-    parser.add_argument("--half", choices=["tuning", "report"], default="report")
+    parser.add_argument("--set", choices=SETS, default="second")
     parser.add_argument("--only", default="", help="a pattern that FAMILY/BUG must match")
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
     parser.add_argument("--seconds", type=int, default=60, help="the length of a run")
@@ -122,17 +133,15 @@ def main() -> None:
     parser.add_argument("--results", type=Path, help="a folder that keeps the runs")
     options = parser.parse_args()
 
-    first = 0 if options.half == "tuning" else 1
-    bugs = [(family, bug) for family, names in FAMILIES.items() for bug in names.split()[first::2]]
     runs = [
         Run(program, family, bug, seed, options.seconds)
         for seed in options.seeds
-        for family, bug in bugs
+        for family, bug in SETS[options.set]
         for program in options.programs
         if re.search(options.only, f"{family}/{bug}")
     ]
     if not runs:
-        sys.exit(f"no bug of the half `{options.half}` matches `{options.only}`")
+        sys.exit(f"no bug of the set `{options.set}` matches `{options.only}`")
 
     with tempfile.TemporaryDirectory() as scratch, ThreadPoolExecutor(options.jobs) as pool:
         folder = Path(options.results or scratch).resolve()
