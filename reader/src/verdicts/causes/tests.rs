@@ -80,7 +80,7 @@ impl Run {
     }
 
     fn power(&self) -> Check {
-        power(&self.facts(), 0, false)
+        power(&self.facts(), &["read"], 0, false)
     }
 }
 

@@ -112,9 +112,10 @@ fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
 
 fn power(evidence: &Evidence<'_>) -> Option<Check> {
     evidence.plan_with_clients()?;
-    let reads =
-        coverage::reads_across_leader_change(&evidence.watched, evidence.properties().reads);
-    let mut check = power::power(&evidence.watched, reads, evidence.is_halted);
+    let reads = evidence.properties().reads;
+    let across_leader_change = coverage::reads_across_leader_change(&evidence.watched, reads);
+    let mut check =
+        power::power(&evidence.watched, reads, across_leader_change, evidence.is_halted);
     power::expect_answers(&mut check, evidence.properties().needed_answers, &evidence.facts);
     Some(check)
 }

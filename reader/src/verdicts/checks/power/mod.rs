@@ -51,8 +51,14 @@ impl Weakness<'_> {
 ///
 /// The message says which functions are missing, how many operations overlapped on a key,
 /// how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
+/// `reads` are the functions of the workload that change nothing.
 #[must_use]
-pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64, is_halted: bool) -> Check {
+pub(crate) fn power(
+    facts: &Facts<'_>,
+    reads: &[&str],
+    reads_across_leader_change: u64,
+    is_halted: bool,
+) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
     let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
@@ -98,7 +104,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64, is_halte
         let subject = Subject::Case((*f).to_owned());
         if !power.never_issued.iter().any(|never| never == f) {
             check.tested.insert(subject);
-        } else if !may_come_in_final_reads(f, facts, &work) {
+        } else if !may_come_in_final_reads(f, reads, facts, &work) {
             let doubt = Doubt::untested(subject, format!("no {f} was issued"), Doubt::MORE_TIME);
             check.add_doubt(doubt.with_turn(Turn::Operations));
         }
@@ -136,8 +142,13 @@ fn valid_message(
 }
 
 /// Returns whether the final reads are still to come, and may invoke the function `f`, which the `work` lacks.
-fn may_come_in_final_reads(f: &str, facts: &Facts<'_>, work: &[&Operation]) -> bool {
-    let is_read = f == "drain" || facts.properties().reads.contains(&f);
+fn may_come_in_final_reads(
+    f: &str,
+    reads: &[&str],
+    facts: &Facts<'_>,
+    work: &[&Operation],
+) -> bool {
+    let is_read = f == "drain" || reads.contains(&f);
     let are_to_come =
         facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none();
     is_read && are_to_come && work.len() >= ENOUGH_OPERATIONS

@@ -6,7 +6,13 @@ use super::*;
 fn faults_before_the_first_success_test_nothing() {
     let history = history(&[("write", 1, 11, 12, Kind::Ok), ("read", 1, 21, 22, Kind::Ok)]);
     let judge = |start| {
-        power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0, false).verdict()
+        power(
+            &facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]),
+            &["read"],
+            0,
+            false,
+        )
+        .verdict()
     };
     // Each kill lasts for 5 s. The first success is at 12 s, after the kill at 5 s and before that at 15 s.
     assert_eq!([judge(5), judge(15)], [Verdict::Unknown, Verdict::Valid]);
@@ -14,7 +20,8 @@ fn faults_before_the_first_success_test_nothing() {
 
 #[test]
 fn power_wants_every_function_to_succeed_once() {
-    let judge = |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), 0, false);
+    let judge =
+        |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), &["read"], 0, false);
     assert_eq!(judge(&SERVED).verdict(), Verdict::Valid);
     let failed = judge(&[("read", 1, 1, 2, Kind::Ok), ("write", 1, 1, 2, Kind::Info)]);
     assert_eq!(failed.verdict(), Verdict::Unknown);
@@ -26,16 +33,17 @@ fn power_wants_every_function_to_succeed_once() {
 /// A run without `--time` goes on while a doubt has a turn.
 #[test]
 fn a_run_in_progress_waits_for_each_function_that_the_final_reads_cannot_bring() {
-    let history = history(&[("write", 1, 1, 2, Kind::Ok); 100]);
     let work = [seen(0, Observed::Phase { phase: Phase::Work })];
 
-    for (f, goes_on, why) in [
-        ("revoke", true, "a rare change comes only in the work"),
-        ("drain", false, "only the final reads drain a queue"),
-        ("read", false, "a workload may read only at the end"),
+    for (f, writes, goes_on, why) in [
+        ("revoke", 100, true, "a rare change comes only in the work"),
+        ("drain", 100, false, "only the final reads drain a queue"),
+        ("scan", 100, false, "a workload may read only at the end"),
+        ("scan", 10, true, "so little work may lack a read by chance"),
     ] {
+        let history = history(&vec![("write", 1, 1, 2, Kind::Ok); writes]);
         let facts = Facts { functions: &["write", f], ..facts(&history, &[], &work, &[]) };
-        let doubts = power(&facts, 0, false).doubts;
+        let doubts = power(&facts, &["scan"], 0, false).doubts;
         assert_eq!(doubts.iter().any(|doubt| doubt.turn.is_some()), goes_on, "{why}");
     }
 }
@@ -51,7 +59,7 @@ fn a_system_without_compare_and_set_is_not_weak() {
         let index = u64::MAX;
         let time = Nanos(15 * SECOND);
         refused.outcome = Outcome::Fail { index, time, error: error.map(Into::into) };
-        power(&facts(&history, &[], &[], &[]), 0, false)
+        power(&facts(&history, &[], &[], &[]), &["read"], 0, false)
     };
 
     let check = judge(Some("unsupported"));
@@ -77,7 +85,7 @@ fn an_answer_without_a_meaning_never_passes() {
         let last = history.operations.last_mut().unwrap();
         last.outcome = Outcome::Info { index: None, time: None, error: Some(code.into()) };
         let facts = Facts { own_clients, ..facts(&history, &[], &[], &[]) };
-        assert_eq!(power(&facts, 0, false).verdict(), expected, "{code}");
+        assert_eq!(power(&facts, &["read"], 0, false).verdict(), expected, "{code}");
     }
 }
 
@@ -95,7 +103,12 @@ fn a_node_must_answer_but_may_refuse() {
                 *error = Some(why.to_owned().into());
             }
         }
-        let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0, false);
+        let check = power(
+            &Facts { own_clients, ..facts(&history, &[], &settle, &[]) },
+            &["read"],
+            0,
+            false,
+        );
         (check.verdict() != Verdict::Valid).then_some(check.message)
     };
 

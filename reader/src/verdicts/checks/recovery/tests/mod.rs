@@ -468,7 +468,7 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
 fn more_time_is_not_advised_for_a_system_that_does_not_start() {
     // The run was deployed, and never reached its work.
     Run::new().seen(0, Observed::Phase { phase: Phase::Deploy }).judge(|facts| {
-        let mut checks = [power(facts, 0, false)];
+        let mut checks = [power(facts, &["read"], 0, false)];
         assert!(format!("{checks:?}").contains("--time"), "{checks:?}");
         drop_useless_time(&mut checks, facts);
         assert!(!format!("{checks:?}").contains("--time"), "{checks:?}");
@@ -576,7 +576,7 @@ fn functions_that_do_little_without_a_fault_get_a_warning() {
         // 19 later calls are one too few.
         (refused(5..29), "later calls", false),
     ] {
-        let warnings = run.judge(|facts| power(facts, 0, false)).warnings.join("\n");
+        let warnings = run.judge(|facts| power(facts, &["read"], 0, false)).warnings.join("\n");
         assert_eq!(warnings.contains(warning), is_expected, "{warnings}");
     }
 }
@@ -588,8 +588,9 @@ fn changes_before_the_work_do_not_make_up_for_refusals_in_it() {
     // Only the first write, which has the index 0, changes the state. It is at 1 s, and the work begins at 2 s.
     effects.unchanged.extend(2..100);
     let run = Run { effects: Some(effects), injections: Vec::new(), ..Run::new() };
-    let check =
-        run.seen(2, Observed::Phase { phase: Phase::Work }).judge(|facts| power(facts, 0, false));
+    let check = run
+        .seen(2, Observed::Phase { phase: Phase::Work })
+        .judge(|facts| power(facts, &["read"], 0, false));
     assert_eq!(check.message, "no operation changed the state while clients worked");
 }
 
