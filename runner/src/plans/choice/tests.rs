@@ -71,6 +71,16 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
 }
 
 #[test]
+fn a_short_run_keeps_all_core_classes() {
+    // 30 s would fit only five classes.
+    let (chosen, _) = some_of_all(all(), false, Duration::from_secs(30), Seed(1));
+    assert_eq!(
+        chosen,
+        ["kill", "partition", "pause", "power-loss", "slow", "snapshot", "transfer"]
+    );
+}
+
+#[test]
 fn half_of_all_clusters_have_five_nodes() {
     let sizes: Vec<u16> =
         (0..60).filter_map(|seed| nodes(super::SIZES, Seed(seed), |_| true)).collect();
