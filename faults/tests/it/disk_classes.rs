@@ -118,8 +118,8 @@ fn what_is_drawn_can_be_checked() {
 /// many classes, at least one fault keeps a disk full for long enough.
 #[test]
 fn full_disks_are_full_together_and_for_long_enough() {
-    let full = |classes: &[&str], work: u64, seed: u64| {
-        let settings = Settings::new(classes, 5, Duration::from_secs(work), seed);
+    let full = |seed: u64| {
+        let settings = Settings::new(&["disk-full"], 5, Duration::from_secs(120), seed);
         // A burst prefers single nodes.
         let rounds = draw_rounds(&settings).into_iter().filter(|round| round.name != "burst");
         rounds
@@ -131,7 +131,7 @@ fn full_disks_are_full_together_and_for_long_enough() {
     let mut all = 0;
     let mut crash = 0;
     for seed in 0..20 {
-        for entry in full(&["disk-full"], 120, seed) {
+        for entry in full(seed) {
             drawn += 1;
             all += i32::from(entry.target == Target::All);
             crash += i32::from(entry.target == Target::All && entry.how["restart"] == true);
@@ -141,8 +141,9 @@ fn full_disks_are_full_together_and_for_long_enough() {
     let every: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     let least = Duration::from_millis(2500);
     for seed in 0..3 {
-        let once = full(&every, 300, seed).iter().any(|entry| entry.duration >= least);
-        assert!(once, "seed {seed}: {:?}", full(&every, 300, seed));
+        let mut entries = draw_entries(&Settings::new(&every, 5, Duration::from_secs(300), seed));
+        entries.retain(|entry| entry.fault == "disk-full");
+        assert!(entries.iter().any(|entry| entry.duration >= least), "seed {seed}: {entries:?}");
     }
 }
 

@@ -135,6 +135,39 @@ async fn rounds_keep_pace_with_the_election_timeout() {
     assert_eq!((&slow.how, slow.duration.as_millis()), (&json!({"latency_ms": 44}), 228));
 }
 
+/// Returns the rounds of a long run on a system that states this failover time.
+async fn rounds_with_failover(failover: Duration) -> Vec<Round> {
+    let settings = Settings::new(&CORE, 3, WORK * 200, 1);
+    rounds_of(&settings, &Playback { failover: Some(failover), ..Playback::default() }).await
+}
+
+/// Otherwise a short run on a slow system has no time to test all its classes.
+#[tokio::test(start_paused = true)]
+async fn the_row_of_a_class_stays_brief_on_a_slow_system() {
+    let rounds = rounds_with_failover(Duration::from_secs(5)).await;
+
+    for class in CORE {
+        let first = rounds.iter().find(|round| round.name == class).unwrap();
+        let duration = first.schedule.entries[0].duration;
+        assert!(duration < Duration::from_secs(1), "{class} lasts {duration:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_sooner_a_system_fails_over_the_more_successions_it_gets() {
+    // `burst` has the weight 110 on every system.
+    for (failover_ms, expected, why) in [
+        (300, 0.4..0.8, "two rows have the weights 40 and 150"),
+        (500, 2.0..4.0, "only the first row is left"),
+        (2000, 8.0..16.0, "its rounds take four times as long, so it has a quarter of its weight"),
+    ] {
+        let rounds = rounds_with_failover(Duration::from_millis(failover_ms)).await;
+        let count = |name| rounds.iter().filter(|round| round.name == name).count() as f64;
+        let bursts_per_succession = count("burst") / count("succession");
+        assert!(expected.contains(&bursts_per_succession), "{bursts_per_succession}: {why}");
+    }
+}
+
 /// A restart may take any time, and may lose the writes that an earlier fault has kept from another node.
 #[test]
 fn a_restart_leaves_room_for_no_other_node_unless_the_system_is_durable() {

@@ -49,6 +49,8 @@ const MARGIN: u32 = 2;
 const MOST_ATTEMPTS: u32 = 5;
 /// A round takes no more than a third of the run, or this time.
 const SHORT_ROUND: Duration = Duration::from_secs(3);
+/// Up to this failover time, a short run has room for dozens of elections beside its other faults.
+const QUICK_FAILOVER: Duration = Duration::from_millis(400);
 /// The most classes in a theme. Most bugs need two or three things to meet.
 const THEME_SIZE: usize = 3;
 
@@ -210,6 +212,11 @@ impl<'a> Generator<'a> {
             return if has_had_failover { NEXT } else { 0 };
         }
 
+        if row.recipe.need == Some(Need::QuickFailover) && self.failover.assumed() > QUICK_FAILOVER
+        {
+            return 0;
+        }
+
         let mut weight = row.recipe.weight;
         if let Some(fault) = row.subject {
             weight = weight * self.class_weight(fault) / 2;
@@ -222,9 +229,15 @@ impl<'a> Generator<'a> {
             None => row.recipe.is_owed && !row.is_played,
         };
         if is_owed {
-            weight *= if is_short { OWED * URGENT } else { OWED };
+            return weight * if is_short { OWED * URGENT } else { OWED };
         }
-        weight
+
+        // Otherwise the few rounds that a slow system stretches would take most of the run.
+        weight.div_ceil(self.pace(row.recipe).stretch())
+    }
+
+    fn pace(&self, recipe: &Recipe) -> Pace {
+        Pace::new(recipe, self.failover.assumed(), self.playback.election)
     }
 
     /// Returns the weight of a class among the others.
@@ -317,13 +330,14 @@ impl<'a> Generator<'a> {
     fn draw_entries(&mut self, place: usize) -> Option<Vec<Entry>> {
         let Row { recipe, subject, kind, .. } = self.table[place];
         let classes = subject.map_or_else(|| self.draw_theme(kind), |fault| vec![fault]);
+        let pace = self.pace(recipe);
         let builder = Builder {
             settings: &self.kinds[kind],
             playback: self.playback,
             environment: self.environment,
             random: &mut self.random,
             strikes: &self.strikes,
-            pace: Pace::new(recipe, self.failover.assumed(), self.playback.election),
+            pace,
             classes,
             entries: Vec::new(),
             places: Vec::new(),
@@ -367,7 +381,8 @@ fn is_possible(
     let has_leader = settings.nodes > 1 && !playback.is_leaderless;
     let minority = Target::Minority.size(settings.nodes);
     let has_need = recipe.need.is_none_or(|need| match need {
-        Need::Leader => has_leader,
+        // The failover time is not known yet, so `weight` checks at each draw whether it is quick.
+        Need::Leader | Need::QuickFailover => has_leader,
         // A minority of the nodes may be a majority of a shard.
         Need::Minority => {
             (2..=settings.budget.down).contains(&minority)

@@ -31,6 +31,8 @@ pub(super) struct Recipe {
 pub(super) enum Need {
     /// Nodes take over from each other.
     Leader,
+    /// A node takes over within [`super::QUICK_FAILOVER`].
+    QuickFailover,
     /// The largest minority has several nodes, and the system claims to serve without them within a limit.
     Minority,
     /// The run must test a crash of all nodes.
@@ -214,6 +216,7 @@ impl Step {
         Self { heal: Some(Heal::Cut), ..self }
     }
 
+    /// Hits the nodes of an earlier step.
     pub(super) const fn same_as(self, step: usize) -> Self {
         Self { same_as: Some((step, 100)), ..self }
     }
@@ -223,18 +226,22 @@ impl Step {
         Self { same_as: Some((step, 50)), ..self }
     }
 
+    /// Begins within this range after the start of the round.
     pub(super) const fn at(self, soonest: u64, latest: u64) -> Self {
         Self { delay: (soonest, latest), ..self }
     }
 
+    /// Begins at a random time while an earlier step lasts.
     pub(super) const fn inside(self, step: usize) -> Self {
         Self { start: Start::Inside(step), delay: (1, 1), ..self }
     }
 
+    /// Begins within this range after an earlier step is healed.
     pub(super) const fn after(self, step: usize, soonest: u64, latest: u64) -> Self {
         Self { start: Start::AfterHeal(step), delay: (soonest, latest), ..self }
     }
 
+    /// Begins within this range before an earlier step ends.
     pub(super) const fn before_heal(self, step: usize, least: u64, most: u64) -> Self {
         Self { start: Start::BeforeHeal(step), delay: (least, most), ..self }
     }
@@ -248,6 +255,7 @@ impl Step {
         Self { start: Start::NewLeader(after), delay: (soonest, latest), ..self }
     }
 
+    /// Draws the duration from this range.
     pub(super) const fn lasts(self, least: u64, most: u64) -> Self {
         self.length(Length::Between(least, most))
     }
@@ -260,6 +268,7 @@ impl Step {
         Self { wait: Some(wait), ..self }
     }
 
+    /// Makes the step optional. A round has it with this probability, if it is possible.
     pub(super) const fn sometimes(self, percent: u64) -> Self {
         Self { chance: Some(percent), ..self }
     }

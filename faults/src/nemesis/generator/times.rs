@@ -48,6 +48,11 @@ impl Pace {
         Self { failover, factor, option_factor }
     }
 
+    /// Returns how many times as long as on a usual system a round takes, and at least 1.
+    pub(super) fn stretch(self) -> u64 {
+        self.factor.round().max(1.0) as u64
+    }
+
     pub(super) fn scale(self, time: Duration) -> Duration {
         whole_milliseconds(time.min(UNSCALED) + time.saturating_sub(UNSCALED).mul_f64(self.factor))
     }

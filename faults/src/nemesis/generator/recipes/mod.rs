@@ -8,7 +8,7 @@ mod shards;
 
 use super::recipe::Choice::{FirstOf, Maintenance, OneOf, Subject, Theme};
 use super::recipe::Length::{AnyMagnitude, Brief, Long, Throughout};
-use super::recipe::{Need, Recipe, Step, Wait, Work, any, divide, fault, isolate, recipe};
+use super::recipe::{Need, Recipe, Step, Wait, Work, any, delay, divide, fault, isolate, recipe};
 use crate::class_name::{
     CRASH, DISK_HANG, DISK_SLOW, KILL, MESSAGE, PACKET_LOSS, PACKET_REORDER, PAUSE, POWER_LOSS,
     RESTORE, SLOW, STARVE, TRANSFER,
@@ -84,6 +84,12 @@ const DELAYS: Step = any(OneOf(&[
 ]))
 .length(Throughout);
 
+/// Delays all messages. Otherwise the first candidate has won before a second one begins.
+const SLOW_ELECTIONS: Step =
+    any(OneOf(&[(3, delay(All)), (1, fault(MESSAGE, All).with(r#"{"delay_ms":[0,330]}"#))]))
+        .length(Throughout)
+        .sometimes(100);
+
 /// A fault under which a cluster goes on serving.
 const MILD: Step = any(OneOf(&[
     (3, fault(SLOW, One)),
@@ -95,6 +101,28 @@ const MILD: Step = any(OneOf(&[
 ]));
 
 const ACTION: Step = any(Theme).length(AnyMagnitude);
+
+/// Deposes each leader as its predecessor returns, so the nodes hold unfinished work of several leaders.
+const SUCCESSION: &[Step] = &[
+    DEPOSE.at(100, 200).lasts(750, 1250),
+    DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250),
+    DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250).sometimes(90),
+    DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250).sometimes(90),
+    fault(KILL, Follower).inside(0).lasts(40, 40).sometimes(40),
+    fault(KILL, Follower).inside(2).lasts(40, 40).sometimes(40),
+    SLOW_ELECTIONS,
+];
+
+/// Lets each leader return during the election. All nodes then vote, so rival candidates can each hope for a majority.
+const CONTESTS: &[Step] = &[
+    SILENCE.at(100, 200).lasts(300, 650),
+    SILENCE.after(LAST, 300, 650).lasts(300, 650),
+    SILENCE.after(LAST, 300, 650).lasts(300, 650),
+    SILENCE.after(LAST, 300, 650).lasts(300, 650).sometimes(90),
+    SILENCE.after(LAST, 300, 650).lasts(300, 650).sometimes(90),
+    SILENCE.after(LAST, 300, 650).lasts(300, 650).sometimes(90),
+    SLOW_ELECTIONS,
+];
 
 /// Cuts off the leader while no other node can replace it, and then deposes its successor. If a leader is lost alone,
 /// its successor soon buries its unfinished work under new work.
@@ -202,34 +230,11 @@ static GENERAL: &[Recipe] = &[
     )
     .under(Work::Heavy(Growth))
     .unscaled(),
-    // Each leader is deposed as its predecessor returns, so the nodes hold unfinished work of several leaders.
-    recipe(
-        "succession",
-        40,
-        &[
-            DEPOSE.at(100, 200).lasts(750, 1250),
-            DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250),
-            DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250).sometimes(80),
-            DEPOSE.before_heal(LAST, 10, 100).lasts(750, 1250).sometimes(60),
-            DELAYS.sometimes(100),
-        ],
-    )
-    .needs(Need::Leader)
-    .under(Work::Heavy(Growth)),
-    // Each leader returns during the election. All nodes then vote, so rival candidates can each hope for a majority.
-    recipe(
-        "contests",
-        25,
-        &[
-            SILENCE.at(100, 200).lasts(300, 650),
-            SILENCE.after(LAST, 300, 650).lasts(300, 650),
-            SILENCE.after(LAST, 300, 650).lasts(300, 650),
-            SILENCE.after(LAST, 300, 650).lasts(300, 650).sometimes(50),
-            DELAYS.sometimes(100),
-        ],
-    )
-    .needs(Need::Leader)
-    .under(Work::Heavy(Contention)),
+    recipe("succession", 40, SUCCESSION).needs(Need::Leader).under(Work::Heavy(Growth)),
+    recipe("contests", 45, CONTESTS).needs(Need::Leader).under(Work::Heavy(Contention)),
+    // Few elections go wrong, so a system on which they take little time gets many more.
+    recipe("succession", 150, SUCCESSION).needs(Need::QuickFailover).under(Work::Heavy(Growth)),
+    recipe("contests", 150, CONTESTS).needs(Need::QuickFailover).under(Work::Heavy(Contention)),
     recipe("followers-return-first", 50, FOLLOWERS_RETURN_FIRST).under(Work::Heavy(Growth)),
     // A minority misses writes, and returns as all others crash. Only one of these restarts, and must have kept the writes.
     recipe(
@@ -266,7 +271,7 @@ static RAFT: &[Recipe] = &[
     // Holds the requests for votes until two candidates meet, and crashes the voter between the two.
     recipe(
         "rivals",
-        200,
+        300,
         &[
             SILENCE.at(100, 100).lasts(625, 625),
             fault(MESSAGE, All).with(r#"{"hold":"votes"}"#).at(100, 100).lasts(2000, 2000),
@@ -277,7 +282,7 @@ static RAFT: &[Recipe] = &[
     // An answer may come after its candidate has begun the next election.
     recipe(
         "late-votes",
-        150,
+        300,
         &[
             SILENCE.at(100, 100).lasts(625, 625),
             any(OneOf(&[
