@@ -14,6 +14,7 @@ use records::values::text::{label, without_colours};
 use records::{ExitCause, Observed};
 use regex::bytes::Regex;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 /// How long a process may take to end after a fatal panic.
@@ -74,7 +75,9 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
         }
         Observed::Exit { node: ended, cause, .. } => {
             let is_own = !matches!(cause, ExitCause::Fault | ExitCause::Stop);
-            *ended == node && is_own && seen.time.0.abs_diff(time.0) <= EXIT_NANOS
+            let is_near = seen.time.0.abs_diff(time.0) <= EXIT_NANOS;
+            // After another exit, this one is of a later process, which has not logged the line.
+            *ended == node && is_own && is_near && !has_exited(facts, node, time..seen.time)
         }
         _ => false,
     });
@@ -88,22 +91,38 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
         })
 }
 
+fn has_exited(facts: &Facts<'_>, node: NodeId, period: Range<Nanos>) -> bool {
+    facts.observations.iter().any(|seen| {
+        let is_exit = matches!(seen.what, Observed::Exit { node: ended, .. } if ended == node);
+        is_exit && period.contains(&seen.time)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::output::report::logs::tests::write_log;
     use history::{Header, History, Order};
-    use records::{Observation, RunFolder};
+    use records::{Observation, RecordedStatus, RunFolder};
 
     #[test]
     fn a_panic_that_nothing_has_judged_is_a_doubt() {
         let parsed = "thread 'a' panicked at src/log.rs:1:2:";
         let unparsed = "ERROR task panicked: no such entry";
         let seen = |seconds: u64, what| Observation { time: Nanos(seconds * 1_000_000_000), what };
+        let exit = |cause| Observed::Exit {
+            node: NodeId(1),
+            status: RecordedStatus::Code(1),
+            cause,
+            asks_restart: false,
+            log: Vec::new(),
+        };
         let observations = &[
             seen(2, Observed::Phase { phase: Phase::Work }),
             seen(3, Observed::SurvivedPanic { node: NodeId(1), log: vec![parsed.to_owned()] }),
-            seen(9, Observed::Phase { phase: Phase::Stop }),
+            seen(20, exit(ExitCause::Fault)),
+            seen(22, exit(ExitCause::Unexplained)),
+            seen(29, Observed::Phase { phase: Phase::Stop }),
         ];
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
 
@@ -113,7 +132,9 @@ mod tests {
             (&[(3, parsed), (4, unparsed), (5, unparsed)], 1, "a finding excuses no other panic"),
             (&[(4, "panic_on_error=false in panic.go")], 0, "the word is part of a name"),
             (&[(1, "on error: panic"), (4, "on error: panic")], 0, "each start prints it"),
-            (&[(10, unparsed)], 0, "the node was told to stop"),
+            (&[(21, unparsed)], 0, "its process has crashed, which is a finding"),
+            (&[(19, unparsed)], 1, "its process was killed, and only the next one has crashed"),
+            (&[(30, unparsed)], 0, "the node was told to stop"),
         ] {
             let results = tempfile::tempdir().unwrap();
             let folder = RunFolder::at(&results.path().join("run"));
