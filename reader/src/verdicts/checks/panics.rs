@@ -14,7 +14,6 @@ use records::values::text::{label, without_colours};
 use records::{ExitCause, Observed};
 use regex::bytes::Regex;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::LazyLock;
 
 /// How long a process may take to end after a fatal panic.
@@ -76,8 +75,7 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
         Observed::Exit { node: ended, cause, .. } => {
             let is_own = !matches!(cause, ExitCause::Fault | ExitCause::Stop);
             let is_near = seen.time.0.abs_diff(time.0) <= EXIT_NANOS;
-            // After another exit, this one is of a later process, which has not logged the line.
-            *ended == node && is_own && is_near && !has_exited(facts, node, time..seen.time)
+            *ended == node && is_own && is_near && is_same_process(facts, node, time, seen.time)
         }
         _ => false,
     });
@@ -91,10 +89,16 @@ fn is_explained(facts: &Facts<'_>, node: NodeId, time: Nanos, text: &str) -> boo
         })
 }
 
-fn has_exited(facts: &Facts<'_>, node: NodeId, period: Range<Nanos>) -> bool {
-    facts.observations.iter().any(|seen| {
-        let is_exit = matches!(seen.what, Observed::Exit { node: ended, .. } if ended == node);
-        is_exit && period.contains(&seen.time)
+/// Returns whether the process that `logged` a line is the one that `exited`. Its last line may arrive after its exit.
+fn is_same_process(facts: &Facts<'_>, node: NodeId, logged: Nanos, exited: Nanos) -> bool {
+    !facts.observations.iter().any(|seen| match seen.what {
+        Observed::Exit { node: ended, .. } => {
+            ended == node && (logged..exited).contains(&seen.time)
+        }
+        Observed::Ready { node: started } => {
+            started == node && (exited..logged).contains(&seen.time)
+        }
+        _ => false,
     })
 }
 
@@ -122,6 +126,7 @@ mod tests {
             seen(3, Observed::SurvivedPanic { node: NodeId(1), log: vec![parsed.to_owned()] }),
             seen(20, exit(ExitCause::Fault)),
             seen(22, exit(ExitCause::Unexplained)),
+            seen(24, Observed::Ready { node: NodeId(1) }),
             seen(29, Observed::Phase { phase: Phase::Stop }),
         ];
         let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
@@ -134,6 +139,8 @@ mod tests {
             (&[(1, "on error: panic"), (4, "on error: panic")], 0, "each start prints it"),
             (&[(21, unparsed)], 0, "its process has crashed, which is a finding"),
             (&[(19, unparsed)], 1, "its process was killed, and only the next one has crashed"),
+            (&[(23, unparsed)], 0, "the last line of the crashed process has arrived late"),
+            (&[(25, unparsed)], 1, "only the previous process has crashed"),
             (&[(30, unparsed)], 0, "the node was told to stop"),
         ] {
             let results = tempfile::tempdir().unwrap();
