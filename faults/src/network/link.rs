@@ -286,7 +286,7 @@ pub struct LinkCounters {
     pub dialled: u64,
     /// Dialled connections that reached the receiver.
     pub opened: u64,
-    /// Dialled connections that had to wait because the link was held.
+    /// Connections that had to wait because the link was held, whichever of its ends dialled them.
     pub hung: u64,
     /// Dialled connections that were reset because the receiver was down or the proxy had too many connections.
     pub refused: u64,

@@ -110,6 +110,9 @@ impl Connection {
         }
         if self.is_unanswered() {
             count(&self.forth.counters().accepted_to_identify);
+            if self.back.holds() && !self.forth.holds() {
+                count(&self.back.counters().hung);
+            }
         }
         poll_fn(|context| {
             self.watch(context);

@@ -242,7 +242,7 @@ fn connection_bytes(open: &[ClientConnection], ids: &[u64]) -> Vec<ConnectionByt
 fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
     let leaked = traffic::total(deltas, |counters| counters.forwarded_bytes + counters.ends);
     let tried = traffic::total(deltas, |counters| {
-        counters.read_bytes + counters.waiting_bytes + counters.dialled
+        counters.read_bytes + counters.waiting_bytes + counters.dialled + counters.hung
     });
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())

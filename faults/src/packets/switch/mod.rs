@@ -335,11 +335,15 @@ impl<P: Ports> Switch<P> {
         let lane = |link| self.lanes.get(&(link, None));
         // A connection needs both directions, so the policy of a held way back counts too. The harsher one wins.
         let held_way_back = lane(link.reversed()).filter(|back| back.is_held);
+        let is_only_answer_held =
+            held_way_back.is_some() && !lane(link).is_some_and(|forth| forth.is_held);
         let lanes = lane(link).into_iter().chain(held_way_back);
         let policy = lanes.map(|lane| lane.rule.accept).max().unwrap_or_default();
         if policy != AcceptPolicy::Serve {
             self.monitor.leave(link, frame, Fate::Dropped("a fault turned the call away"));
         }
+        // The answer to a call has no payload, so no other counter of the way back would show it.
+        self.counters(link.reversed()).hung += u64::from(is_only_answer_held);
         let counters = self.counters(link);
         counters.dialled += 1;
         match policy {

@@ -100,6 +100,18 @@ fn a_held_link_delivers_nothing_and_then_everything_in_order() {
 }
 
 #[test]
+fn a_call_whose_answer_cannot_return_counts_on_the_held_link() {
+    for accept in [AcceptPolicy::Serve, AcceptPolicy::Hang] {
+        let mut lab = Lab::new();
+        let before = lab.rule(LinkRule { accept, ..LinkRule::hold(Heal::Deliver) });
+        lab.tcp(LINK.reversed(), 7, SYN, &[]);
+
+        let held = lab.rule(LinkRule::default()).since(&before);
+        assert_eq!((held.hung, held.read_bytes), (1, 0), "{accept:?}: a handshake has no payload");
+    }
+}
+
+#[test]
 fn a_full_lane_loses_the_newest_packets_and_counts_them() {
     let mut lab = Lab::new();
     lab.rule(LinkRule::hold(Heal::Deliver));
