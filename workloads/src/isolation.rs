@@ -30,6 +30,8 @@ pub struct TransactionVerdict {
     pub lost_writes: usize,
     /// Whether a list went on without an acknowledged append, and final reads do not settle whether it is lost.
     pub is_durability_in_doubt: bool,
+    /// Whether the verdict is unknown only because the history shows too little.
+    pub lacks_evidence: bool,
     pub(crate) summaries: Vec<AnomalySummary>,
 }
 
@@ -90,6 +92,7 @@ impl From<IsolationResult> for TransactionVerdict {
             warnings: Vec::new(),
             lost_writes: 0,
             is_durability_in_doubt: false,
+            lacks_evidence: false,
             summaries: Vec::new(),
         }
     }

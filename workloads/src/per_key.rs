@@ -46,13 +46,18 @@ pub(crate) fn judge_keys<'a>(
     });
 
     let mut summaries = Vec::new();
-    for (key, Examination { result: of_key, summaries: of_violations }) in examined {
-        let is_worse = matches!(
-            (all.ruling, of_key.ruling),
+    let mut lacks_evidence = false;
+    for (key, examination) in examined {
+        let Examination { result: of_key, summaries: of_violations, .. } = examination;
+        let is_worse = match (all.ruling, of_key.ruling) {
             (Verdict::Valid, Verdict::Unknown | Verdict::Invalid)
-                | (Verdict::Unknown, Verdict::Invalid)
-        );
+            | (Verdict::Unknown, Verdict::Invalid) => true,
+            // A key that shows too little must not hide a suspicious one.
+            (Verdict::Unknown, Verdict::Unknown) => lacks_evidence && !examination.lacks_evidence,
+            _ => false,
+        };
         if is_worse {
+            lacks_evidence = examination.lacks_evidence;
             all.ruling = of_key.ruling;
             all.message = of_key.message;
             all.message.extend(key.map(|key| format!(" (key {})", truncated(key.to_owned()))));
@@ -72,7 +77,7 @@ pub(crate) fn judge_keys<'a>(
         }
     }
 
-    Ok(Examination { result: all, summaries })
+    Ok(Examination { result: all, lacks_evidence, summaries })
 }
 
 /// Returns why a key with this many operations cannot be judged, or `None` if it can.

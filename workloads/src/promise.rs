@@ -94,24 +94,29 @@ pub(crate) enum WorkloadVerdict {
     Valid(String),
     /// The promise is broken. There is one entry for each kind of violation.
     Invalid(Vec<PromiseViolation>),
-    /// The verdict is unknown, for this reason.
+    /// The history may show a violation, or could not be decided, for this reason.
     Unknown(String),
+    /// The history shows nothing wrong, but too little for a pass. The text says what it lacks.
+    Untested(String),
 }
 
 impl WorkloadVerdict {
     pub(crate) fn violations(&self) -> &[PromiseViolation] {
         match self {
             Self::Invalid(found) => found,
-            Self::Valid(_) | Self::Unknown(_) => &[],
+            Self::Valid(_) | Self::Unknown(_) | Self::Untested(_) => &[],
         }
     }
 }
 
 impl From<WorkloadVerdict> for Examination {
     fn from(found: WorkloadVerdict) -> Self {
+        let lacks_evidence = matches!(found, WorkloadVerdict::Untested(_));
         let (ruling, message, findings) = match found {
             WorkloadVerdict::Valid(message) => (Verdict::Valid, message, Vec::new()),
-            WorkloadVerdict::Unknown(message) => (Verdict::Unknown, message, Vec::new()),
+            WorkloadVerdict::Unknown(message) | WorkloadVerdict::Untested(message) => {
+                (Verdict::Unknown, message, Vec::new())
+            }
             WorkloadVerdict::Invalid(findings) => {
                 let messages =
                     Vec::from_iter(findings.iter().map(|finding| finding.message.as_str()));
@@ -127,6 +132,7 @@ impl From<WorkloadVerdict> for Examination {
             valid,
             ..CheckResult::default()
         });
+        examination.lacks_evidence = lacks_evidence;
         for (violation, summary) in findings.into_iter().map(PromiseViolation::into_violation) {
             examination.summaries.push((violation.operations.clone(), summary));
             examination.result.violations.push(violation);
@@ -175,7 +181,9 @@ impl ImpossibleAnswers {
         };
         let mut findings = match found {
             WorkloadVerdict::Invalid(findings) => findings,
-            WorkloadVerdict::Valid(_) | WorkloadVerdict::Unknown(_) => Vec::new(),
+            WorkloadVerdict::Valid(_)
+            | WorkloadVerdict::Unknown(_)
+            | WorkloadVerdict::Untested(_) => Vec::new(),
         };
         findings.push(PromiseViolation { message, ..first });
         WorkloadVerdict::Invalid(findings)

@@ -46,6 +46,34 @@ fn a_valid_history() {
 }
 
 #[test]
+fn a_history_that_shows_too_little_is_untested_and_not_suspicious() {
+    let place = Place::new();
+    for (header, f, value) in [
+        (r#""workload":"kv""#, "write", "1"),
+        (r#""workload":"kv","consistency":"eventual""#, "write", "1"),
+        (r#""workload":"kafka""#, "send", "1"),
+        (r#""workload":"g-set""#, "add", "1"),
+        (r#""workload":"g-counter""#, "add", "1"),
+        (r#""workload":"ordered-broadcast""#, "broadcast", "1"),
+        (r#""workload":"queue","consistency":"at-least-once""#, "enqueue", "1"),
+        (r#""workload":"watch""#, "write", "1"),
+        (r#""workload":"lock""#, "grant", "1000"),
+    ] {
+        // The only operation times out.
+        let event = |index, kind| {
+            let fields = format!(r#""process":0,"key":"a","f":"{f}","value":{value}"#);
+            format!(r#"{{"index":{index},"time":{index},"type":"{kind}",{fields}}}"#)
+        };
+        let lines = [format!(r#"{{"history":1,{header}}}"#), event(0, "invoke"), event(1, "info")];
+        place.file("h.jsonl", lines.join("\n") + "\n");
+
+        let left = place.harness("check h.jsonl --json");
+        assert_eq!(left.code, 2, "{header}: {left:?}");
+        assert_eq!(left.json()["checks"][0]["doubts"][0]["id"], "untested-work", "{header}");
+    }
+}
+
+#[test]
 fn an_invalid_history_shows_its_proof() {
     let place = Place::new();
     place.file("h.jsonl", read_after_two_writes("3"));

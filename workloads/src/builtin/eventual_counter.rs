@@ -229,7 +229,7 @@ fn verdict(
     stop: &dyn Fn() -> bool,
 ) -> WorkloadVerdict {
     if final_reads.is_empty() {
-        return WorkloadVerdict::Unknown(
+        return WorkloadVerdict::Untested(
             "no final read was answered, so the sum is not known".to_owned(),
         );
     }
@@ -267,13 +267,13 @@ fn verdict(
         return WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }]);
     }
     if let Some(silent) = final_read_nodes.unanswered() {
-        return WorkloadVerdict::Unknown(format!(
+        return WorkloadVerdict::Untested(format!(
             "the sum on {silent} is unknown: no final read was answered there"
         ));
     }
 
     let Some(CachedSums { possible, .. }) = cached else {
-        return WorkloadVerdict::Unknown("no sum is known".to_owned());
+        return WorkloadVerdict::Untested("no sum is known".to_owned());
     };
     let sums = summarize_sums(final_reads);
     WorkloadVerdict::Valid(format!("{sums} in {reads}; expected {possible}"))

@@ -111,14 +111,13 @@ impl Workload for OrderedBroadcast {
             })
         })?;
 
-        let result = &mut examination.result;
-        if result.ruling == Verdict::Valid {
+        if examination.result.ruling == Verdict::Valid {
             if delivered == 0 {
-                result.ruling = Verdict::Unknown;
-                result.message = "no read returned a message".to_owned();
+                examination.set_untested("no read returned a message");
             } else {
                 let messages = pluralized(delivered, "message");
-                result.message = format!("{messages} in one order, none lost or repeated");
+                examination.result.message =
+                    format!("{messages} in one order, none lost or repeated");
             }
         }
         Ok(examination)
@@ -252,7 +251,7 @@ fn verdict_of_ordered_topic(
             "the final reads differ in a message that may have arrived between them".to_owned(),
         ),
         // Without an acknowledged message, a topic can only lose what it has delivered.
-        WorkloadVerdict::Unknown(why)
+        WorkloadVerdict::Untested(why)
             if finals_show_all && !operations.iter().any(is_acknowledged) =>
         {
             WorkloadVerdict::Valid(why)

@@ -117,11 +117,20 @@ impl FailureEvidence {
 pub struct Examination {
     /// The verdict and its violations.
     pub result: CheckResult,
+    /// Whether the verdict is unknown only because the history shows too little.
+    pub lacks_evidence: bool,
     /// Each summary follows the operations of its violation, so that callers may reorder or drop violations.
     pub(crate) summaries: Vec<(Vec<u64>, AnomalySummary)>,
 }
 
 impl Examination {
+    /// Makes a pass unknown, because the history lacks what `message` says.
+    pub(crate) fn set_untested(&mut self, message: &str) {
+        self.result.ruling = checker::Verdict::Unknown;
+        message.clone_into(&mut self.result.message);
+        self.lacks_evidence = true;
+    }
+
     /// Returns the summary of the violation that has these operations and sentences. `None` if a search found it.
     #[must_use]
     pub fn summary(&self, operations: &[u64], sentences: &[String]) -> Option<&AnomalySummary> {
@@ -134,6 +143,6 @@ impl Examination {
 
 impl From<CheckResult> for Examination {
     fn from(result: CheckResult) -> Self {
-        Self { result, summaries: Vec::new() }
+        Self { result, lacks_evidence: false, summaries: Vec::new() }
     }
 }

@@ -180,7 +180,7 @@ fn verdict_without_proof(tracker: &ObjectTracker) -> WorkloadVerdict {
     let objects = pluralized(tracker.objects.len(), "object");
     let evidence = Evidence::of(tracker);
     if let Some(lack) = lack(&evidence, tracker) {
-        return WorkloadVerdict::Unknown(format!("{objects}, but {lack}"));
+        return WorkloadVerdict::Untested(format!("{objects}, but {lack}"));
     }
 
     let (compared, accepted) = evidence.request_counts();

@@ -285,11 +285,11 @@ impl SetHistory<'_> {
         let final_reads = self.reads.iter().filter(|read| read.last).count();
         let kept = pluralized(lost.acknowledged, "acknowledged element");
         match (final_reads, lost.acknowledged, self.final_read_nodes.unanswered()) {
-            (0, ..) => WorkloadVerdict::Unknown(
+            (0, ..) => WorkloadVerdict::Untested(
                 "no final read was answered, so lost elements cannot be detected".to_owned(),
             ),
-            (_, 0, _) => WorkloadVerdict::Unknown("no add was acknowledged".to_owned()),
-            (.., Some(silent)) => WorkloadVerdict::Unknown(format!(
+            (_, 0, _) => WorkloadVerdict::Untested("no add was acknowledged".to_owned()),
+            (.., Some(silent)) => WorkloadVerdict::Untested(format!(
                 "the contents of {silent} are unknown: no final read was answered there"
             )),
             (final_reads, _, None) => WorkloadVerdict::Valid(format!(

@@ -106,15 +106,19 @@ fn verdict_without_violation(
     has_transactions: bool,
 ) -> WorkloadVerdict {
     let (seen, unseen) = count_seen_and_unseen(logs.values());
-    if seen == 0 {
-        WorkloadVerdict::Unknown("no poll returned a message, so nothing was shown".to_owned())
-    } else if unseen > 0 {
+    let emptied = logs.iter().find(|(_, log)| log.ends_empty && log.polled().next().is_some());
+    if unseen > 0 {
         WorkloadVerdict::Unknown(format!(
             "no poll returned {}, which may be lost or only late",
             pluralized(unseen, "acknowledged message")
         ))
-    } else if logs.values().any(|log| log.ends_empty && log.polled().next().is_some()) {
-        WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
+    } else if seen == 0 {
+        WorkloadVerdict::Untested("no poll returned a message, so nothing was shown".to_owned())
+    } else if let Some((name, _)) = emptied {
+        WorkloadVerdict::Unknown(format!(
+            "a log that had messages was empty in the end, so they are lost or a node lags (log {:?})",
+            truncated(name.clone())
+        ))
     } else {
         let mut message = format!("{} polled in order, none skipped", pluralized(seen, "message"));
         if has_transactions {

@@ -23,7 +23,7 @@ fn each_answer_of_a_poll_gets_its_verdict() {
         (r#"{"":[[2,10],[5,40]]}"#, "valid: 2 messages"),
         (r#"{"":[[2,10],[3,20],[5,40]]}"#, "valid: 3 messages"),
         (r#"{"":[[2,10]]}"#, "unknown: no poll returned 1 acknowledged"),
-        ("{}", "unknown: no poll returned a message"),
+        ("{}", "unknown: no poll returned 2 acknowledged"),
         (r#"{"":[[0,20]]}"#, "invalid: a poll went back"),
         (r#"{"":[[2,10],[2,10]]}"#, "invalid: a poll went back"),
         (r#"{"":[[2,20]]}"#, "invalid: an offset has two messages"),

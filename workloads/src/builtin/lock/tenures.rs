@@ -255,7 +255,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
             "no lease ever expired, and {name} outlived its time to live {OVERDUE_TTLS} times"
         )),
         _ if handovers == 0 => {
-            WorkloadVerdict::Unknown("no lock changed hands, so nothing was shown".to_owned())
+            WorkloadVerdict::Untested("no lock changed hands, so nothing was shown".to_owned())
         }
         _ => WorkloadVerdict::Valid(format!(
             "locks changed hands {}, {expired} by expiry; one holder at a time",

@@ -151,11 +151,11 @@ fn add_levels(
 }
 
 fn verdict(promise: &Promise, found: impl Into<Examination>) -> TransactionVerdict {
-    let Examination { result: judgement, summaries } = found.into();
+    let Examination { result: judgement, lacks_evidence, summaries } = found.into();
     let promise = promise.name.clone();
     let isolation = IsolationResult { judgement, proofs: Vec::new(), promise, levels: Vec::new() };
     let summaries = summaries.into_iter().map(|(_, summary)| summary).collect();
-    TransactionVerdict { summaries, ..isolation.into() }
+    TransactionVerdict { lacks_evidence, summaries, ..isolation.into() }
 }
 
 /// Returns the verdict on one promise. Unless it holds, also returns the reason for the table of levels.

@@ -87,14 +87,13 @@ impl Broker {
             }
         }
 
-        let result = &mut examination.result;
-        if result.ruling == Verdict::Valid {
-            (result.ruling, result.message) = match counts.delivered {
-                0 => (Verdict::Unknown, "nothing came out, so nothing was shown".to_owned()),
-                _ => (Verdict::Valid, self.model().to_owned()),
-            };
+        if examination.result.ruling == Verdict::Valid {
+            match counts.delivered {
+                0 => examination.set_untested("nothing came out, so nothing was shown"),
+                _ => self.model().clone_into(&mut examination.result.message),
+            }
         }
-        result.message += &format!(": {}", counts.summary());
+        examination.result.message += &format!(": {}", counts.summary());
         Ok((examination, counts))
     }
 
@@ -127,7 +126,7 @@ impl Broker {
         match found.first() {
             Some(_) => WorkloadVerdict::Invalid(found),
             None if undecided_messages(counts) > undecided_before => {
-                WorkloadVerdict::Unknown(format!("{} is not shown", self.model()))
+                WorkloadVerdict::Untested(format!("{} is not shown", self.model()))
             }
             None => WorkloadVerdict::Valid(String::new()),
         }

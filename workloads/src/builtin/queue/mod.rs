@@ -206,7 +206,7 @@ impl Queues {
                 None => last_answer(violation).map(|last| TimedOperation::from(last).completed),
             }
         });
-        Examination { result: searched, ..counted }
+        Examination { result: searched, lacks_evidence: false, ..counted }
     }
 }
 

@@ -162,6 +162,8 @@ impl<'a> Findings<'a> {
             forbidden.map(|anomaly| self.explainer().explain(anomaly, &promise)).collect();
 
         let unknown = (verdict == Verdict::Unknown).then(|| self.unknown(&promise));
+        let lacks_evidence = verdict == Verdict::Unknown
+            && promise.criterion == (Criterion::Convergence { has_final_reads: false });
         let judgement = CheckResult {
             ruling: verdict,
             message,
@@ -173,6 +175,7 @@ impl<'a> Findings<'a> {
         };
         let isolation = IsolationResult { judgement, proofs, promise: promise.name, levels };
         TransactionVerdict {
+            lacks_evidence,
             summaries: summaries.into_iter().flatten().collect(),
             ..isolation.into()
         }

@@ -259,7 +259,7 @@ impl<'a> WatchHistory<'a> {
         let delivered: usize = self.deliveries.iter().map(|delivery| delivery.changes.len()).sum();
         if delivered == 0 {
             let why = "no watch delivered a change, so nothing was shown";
-            return WorkloadVerdict::Unknown(why.to_owned());
+            return WorkloadVerdict::Untested(why.to_owned());
         }
 
         let cut_by_compaction = || self.deliveries.iter().filter(|delivery| delivery.is_shortened);
@@ -281,7 +281,7 @@ impl<'a> WatchHistory<'a> {
             format!("{unseen} of {write_count} writes were compacted before a watch saw them");
         match unseen {
             0 => WorkloadVerdict::Valid(valid),
-            _ if unseen * 2 > write_count => WorkloadVerdict::Unknown(compacted),
+            _ if unseen * 2 > write_count => WorkloadVerdict::Untested(compacted),
             _ => WorkloadVerdict::Valid(format!("{valid}; {compacted}")),
         }
     }

@@ -60,7 +60,9 @@ pub(crate) fn workload(
     };
 
     let mut has_lost_write = false;
-    let (check, orders) = match judged? {
+    let judged = judged?;
+    let lacks_evidence = judged.lacks_evidence();
+    let (mut check, orders) = match judged {
         Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
         Judged::Decided(mut examination, advice) => {
             let mut judgement = std::mem::take(&mut examination.result);
@@ -80,6 +82,10 @@ pub(crate) fn workload(
         }
         Judged::Isolation(verdict) => transactions(workload, facts, verdict, stop_reason),
     };
+
+    if lacks_evidence && let Some(doubt) = check.doubts.first_mut() {
+        *doubt = Doubt::untested(Subject::Work, &doubt.text, NO_ANSWERS);
+    }
 
     let mut check = models::add(check, workload, facts, options, has_lost_write);
     let figures = workload.facts(facts.history, options).into_iter();
@@ -311,6 +317,15 @@ enum Judged {
 }
 
 impl Judged {
+    /// Returns whether the verdict is unknown only because the history shows too little.
+    fn lacks_evidence(&self) -> bool {
+        match self {
+            Self::Decided(examination, _) => examination.lacks_evidence,
+            Self::Isolation(judged) => judged.lacks_evidence,
+            Self::Undecided(_) => false,
+        }
+    }
+
     /// Returns the verdict, or `None` if it depends on an assumption.
     fn verdict(&self) -> Option<checker::Verdict> {
         match self {

@@ -80,7 +80,9 @@ impl<'a> RegisterHistory<'a> {
                 }
                 ModelOutcome::Holds(_) => (Verdict::Valid, None),
                 ModelOutcome::Halted(halt) => (Verdict::Unknown, Some(why_halted(halt))),
-                ModelOutcome::Unclear(why) => (Verdict::Unknown, Some(why)),
+                ModelOutcome::Unclear(why) | ModelOutcome::Untested(why) => {
+                    (Verdict::Unknown, Some(why))
+                }
                 ModelOutcome::Violated(anomaly) => {
                     let reason = explain::rule(&anomaly).summary();
                     if weakest.as_ref().is_none_or(|(known, _)| *known <= model) {

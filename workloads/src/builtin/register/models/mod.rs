@@ -68,6 +68,8 @@ enum ModelOutcome {
     Halted(Halt),
     /// The history cannot settle the question, for this reason.
     Unclear(&'static str),
+    /// The history shows too little, for this reason.
+    Untested(&'static str),
 }
 
 /// Judges a history by `promise`. Linearizability implies every promise, and may be easier to
@@ -102,7 +104,10 @@ pub(crate) fn judge(
     // Try a short search, then linearizability, and only then the full search.
     let short_search = with_short_search(options, history);
     let mut outcome = decide(&collected, model, &short_search);
-    let is_undecided = matches!(outcome, ModelOutcome::Halted(_) | ModelOutcome::Unclear(_));
+    let is_undecided = matches!(
+        outcome,
+        ModelOutcome::Halted(_) | ModelOutcome::Unclear(_) | ModelOutcome::Untested(_)
+    );
     if (options.certify || is_undecided)
         && let Some(verdict) = valid_if_linearizable()
     {
@@ -222,7 +227,7 @@ fn judge_refusals(
             level.implies(Level::ReadCommitted)
         }
         ModelOutcome::Violated(_) | ModelOutcome::Halted(_) => is_sequential,
-        ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) => false,
+        ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) | ModelOutcome::Untested(_) => false,
     };
     Ok(applies_to_level.then(|| conclude(collected, promise, outcome)))
 }
@@ -298,7 +303,7 @@ fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -
         }
         Ok(Some(anomaly)) => ModelOutcome::Violated(anomaly),
         Ok(None) if is_eventual && collected.lacks_final_answers => {
-            ModelOutcome::Unclear("a node did not answer the final read of a key")
+            ModelOutcome::Untested("a node did not answer the final read of a key")
         }
         Ok(None) if is_eventual => converged_keys(operations),
         Ok(None) => ModelOutcome::Holds(collected.keys),
@@ -322,7 +327,7 @@ fn converged_keys(operations: &[Operation]) -> ModelOutcome {
     // Removing a key makes it count only once.
     let converged = writes.filter_map(|write| final_values.remove(&write.key)).count();
     match converged {
-        0 => ModelOutcome::Unclear("no key was read after its last write"),
+        0 => ModelOutcome::Untested("no key was read after its last write"),
         keys => ModelOutcome::Holds(keys),
     }
 }
@@ -352,6 +357,9 @@ fn conclude(collected: &Collected<'_>, name: &str, outcome: ModelOutcome) -> Tra
             collected.result(Verdict::Valid, message)
         }
         ModelOutcome::Unclear(why) => undecided(why),
+        ModelOutcome::Untested(why) => {
+            return TransactionVerdict { lacks_evidence: true, ..verdict(name, undecided(why)) };
+        }
         ModelOutcome::Halted(halt) => {
             let reached = "all keys are judged together".to_owned();
             let reason = why_halted(halt);
