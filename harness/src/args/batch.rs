@@ -1,6 +1,7 @@
 //! The flags of the commands that start many runs: `nightly`, `merge`, `hunt`, `shrink` and `retest`.
 
 use super::text;
+use clap::builder::ArgPredicate;
 use clap::{Arg, Args, value_parser};
 use reader::commands::cli::{OutputArgs, budget};
 use reader::commands::latest::LATEST;
@@ -86,8 +87,11 @@ pub(crate) struct NightlyArgs {
     #[arg(value_name = "PLAN.toml")]
     pub plan: PathBuf,
     /// Run only this part; count from 1 to N or from 0 to N-1, all with the same `--seed`
-    #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = shard)]
-    pub shard: Shard,
+    #[arg(long, value_name = "I/N", value_parser = shard)]
+    pub shard: Option<Shard>,
+    /// The seed of the first run of each combination [default: random; with `--shard`, 1]
+    #[arg(long, value_name = "SEED", default_value_if("shard", ArgPredicate::IsPresent, "1"))]
+    pub seed: Option<Seed>,
     /// The flags that `nightly` and `hunt` share.
     #[command(flatten)]
     pub night: NightArgs,
@@ -96,9 +100,6 @@ pub(crate) struct NightlyArgs {
 /// How the runs of `nightly` and `hunt` are executed.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NightArgs {
-    /// The seed of the first run of each combination
-    #[arg(long, value_name = "SEED", default_value = "1")]
-    pub seed: Seed,
     /// Runs at a time; fewer if nodes starve
     #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
     pub jobs: u16,
@@ -153,6 +154,9 @@ pub(crate) struct HuntArgs {
     /// How long a run looks for its bug
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub time: Duration,
+    /// The seed of the first run of each bug
+    #[arg(long, value_name = "SEED", default_value = "1")]
+    pub seed: Seed,
     /// The flags that `nightly` and `hunt` share.
     #[command(flatten)]
     pub night: NightArgs,

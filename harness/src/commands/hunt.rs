@@ -11,6 +11,7 @@ use records::values::exit::{Exit, Failure};
 /// When a bug or fault is unknown, or the results cannot be written.
 pub(super) fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
-    let journal = execution::run(hunt::plan(args)?, Shard::SINGLE, &args.night, &signals)?;
+    let journal =
+        execution::run(hunt::plan(args)?, Shard::SINGLE, args.seed, &args.night, &signals)?;
     Ok(hunt::publish(&journal, args.night.output, &signals))
 }

@@ -17,6 +17,7 @@ use records::moments::{merge_shared, usual_shared_file};
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::secrets::masked;
+use records::values::seed::Seed;
 use runner::plans::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -26,6 +27,7 @@ use std::time::{Duration, Instant};
 pub(crate) fn run(
     plan: NightPlan,
     shard: Shard,
+    seed: Seed,
     args: &NightArgs,
     signals: &Signals,
 ) -> Result<NightJournal, Failure> {
@@ -41,10 +43,10 @@ pub(crate) fn run(
     announce(
         quiet,
         "Planning",
-        &format!("{} of `{}`", count(waiting.len() as u64, "run"), plan.name),
+        &format!("{} of `{}` · seed {seed}", count(waiting.len() as u64, "run"), plan.name),
     );
 
-    let Preparation { impossible, steering, files } = prepare(&plan, args)?;
+    let Preparation { impossible, steering, files } = prepare(&plan, seed)?;
     impossible.values().for_each(|why| announce(false, "Warning", why));
     let fails_fast =
         |combination: &Combination| combination.command.flags.contains_key("fail-fast");
@@ -53,7 +55,7 @@ pub(crate) fn run(
     }
 
     // Runs that are impossible here are skipped, and the journal gets their reasons as gaps.
-    let header = NightHeader::new(&plan, args.seed);
+    let header = NightHeader::new(&plan, seed);
     let header = NightHeader { shard, commit: commit::current(), files, ..header };
     let mut writer = JournalWriter::create(&args.results, header)?;
     let gaps =
@@ -102,7 +104,7 @@ struct Preparation {
 }
 
 /// Resolves each combination. Fails if a name is misspelled or nothing can run.
-fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
+fn prepare(plan: &NightPlan, seed: Seed) -> Result<Preparation, Failure> {
     let mut reasons = BTreeMap::new();
     let mut steering = BTreeMap::new();
     let mut files = TestedFiles::new();
@@ -110,7 +112,7 @@ fn prepare(plan: &NightPlan, args: &NightArgs) -> Result<Preparation, Failure> {
     let mut shared_network = None;
 
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
-        let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
+        let failure = match command.clone().with("seed", seed).resolve(&mut known) {
             Err(failure) => failure,
             Ok(_) if plan.budget.is_some_and(|budget| budget <= *time) => {
                 Failure::usage("it takes longer than the `budget`")

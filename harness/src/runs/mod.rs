@@ -11,6 +11,6 @@ mod single;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use planning::first_plan;
+pub(crate) use planning::{first_plan, given_or_drawn_seed};
 pub(crate) use series::run_series;
 pub(crate) use single::run_single;

@@ -24,15 +24,16 @@ pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if starts_containers(&args.request.system) {
         terminal::announce(args.output.quiet, "Reading", &args.request.system);
     }
-    let seed = match args.request.seed {
-        Some(seed) => seed,
-        None => {
-            Seed::draw().map_err(|e| Failure::environment(format!("cannot draw a seed: {e}")))?
-        }
-    };
+    let seed = given_or_drawn_seed(args.request.seed)?;
     let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
     let subject = Subject { is_emulated: args.exact.is_on, ..Subject::default() };
     Plan::resolve_for(&args.request, seed, subject)
+}
+
+pub(crate) fn given_or_drawn_seed(given: Option<Seed>) -> Result<Seed, Failure> {
+    given
+        .map_or_else(Seed::draw, Ok)
+        .map_err(|error| Failure::environment(format!("cannot draw a seed: {error}")))
 }
 
 /// Reads the plan of the run at `path`, and adapts it to `args`.

@@ -50,6 +50,21 @@ fn a_killed_shard_starts_again_and_is_merged_with_the_other() {
 }
 
 #[test]
+fn a_night_draws_its_seed_unless_its_shards_must_agree() {
+    let place = Place::new();
+    // The seed is announced before the misspelled class ends the night.
+    place.file("plan.toml", "[[runs]]\nseeds = 2\nfaults = 'partitoin'");
+    let seed = |flags: &str| {
+        let stderr = place.harness(&format!("nightly plan.toml {flags}")).stderr;
+        let (_, rest) = stderr.split_once("· seed ").unwrap();
+        rest.lines().next().unwrap().to_owned()
+    };
+
+    assert_ne!(seed(""), seed(""));
+    assert_eq!([seed("--shard 1/2"), seed("--shard 2/2"), seed("--seed 7")], ["1", "1", "7"]);
+}
+
+#[test]
 fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     let place = Place::new();
     let plan = |faults| {
