@@ -12,6 +12,7 @@
 //! as an unknown outcome.
 
 pub mod built_in;
+mod claims;
 mod containers;
 mod isolation;
 mod kinds;
@@ -22,6 +23,7 @@ mod pacing;
 mod upgrade;
 pub mod workload;
 
+pub use claims::ClaimPlan;
 pub use containers::{ImageRecord, ProjectRecord};
 pub use isolation::Isolation;
 pub use kinds::{KindProfile, Ports};
@@ -178,6 +180,9 @@ pub struct PlanRecord {
     /// left out only for this seed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omission>,
+    /// The claims that the run must test. Empty if the user has chosen the faults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims: Vec<ClaimPlan>,
     /// The kinds of node that drawn faults hit. Empty if all nodes are alike.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hit_kinds: Vec<String>,

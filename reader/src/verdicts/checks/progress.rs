@@ -1,27 +1,24 @@
 //! Finds what a run in progress has yet to test, by the checks that will judge it.
 
-use super::crashes::crashes;
 use super::{coverage, power, promises, recovery};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Doubt, Subject, Turn, Verdict};
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Turn};
 use history::Nanos;
 use records::event::Phase;
 use records::recovery::time_between;
 
 /// Returns the doubts that have a turn. The next round has been waiting for the cluster since `waiting_since`.
 ///
-/// The result is empty once a promise is broken or a node has crashed, and while a fault is in effect.
+/// The result is empty once a fault could not be healed.
 pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) -> Vec<Doubt> {
     let Some(plan) = evidence.plan else { return Vec::new() };
     let facts = &evidence.facts;
-    let mut checks = promises::checks(evidence.statements, facts);
-    checks.push(crashes(facts));
-    let has_failed = checks.iter().any(|check| check.verdict() == Verdict::Invalid);
-    if has_failed || facts.injections.iter().any(|fault| fault.end.is_none()) {
+    if facts.injections.iter().any(|fault| fault.end.is_none()) {
         return Vec::new();
     }
 
+    let mut checks = promises::checks(evidence.statements, facts);
     checks.splice(..0, power(evidence).into_iter().chain(coverage::check(evidence)));
     checks.push(recovery::failover::add_to(Check::passed(CheckName::Recovery, ""), evidence, plan));
     let mut doubts = Vec::from_iter(checks.into_iter().flat_map(|check| check.doubts));

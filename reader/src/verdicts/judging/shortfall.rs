@@ -1,17 +1,28 @@
 //! Loads a run in progress, and asks the checks what it has yet to test.
 
-use super::{CheckInput, CheckOptions, find_workload, model};
-use crate::verdicts::Doubt;
+use super::{CheckInput, CheckOptions, find_workload, judge_folder_of, model};
 use crate::verdicts::checks::coverage::requested_classes;
 use crate::verdicts::checks::progress;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::evidence::injection::injections;
+use crate::verdicts::{Doubt, Verdict};
 use history::Nanos;
 use records::plan::OwnWorkload;
 use records::{Observation, Observed, RunFolder};
+use std::time::Duration;
 
-/// Returns the doubts that a further turn of the run may clear. Empty if it has tested enough, or if it cannot become valid.
+/// The time limit of the search in a run that has not ended. The check at its end decides the harder keys.
+const SEARCH_LIMIT: Duration = Duration::from_secs(2);
+
+/// Returns whether the records so far prove a failure.
+pub fn has_failed(folder: &RunFolder, own_workload: OwnWorkload) -> bool {
+    let options = CheckOptions { budget: SEARCH_LIMIT, ..CheckOptions::default() };
+    judge_folder_of(folder, own_workload, &options)
+        .is_ok_and(|output| output.document.verdict == Verdict::Invalid)
+}
+
+/// Returns the doubts that a further turn of the run may clear. Empty if it has tested enough.
 ///
 /// The caller adds two facts that are not in the files yet: `waiting_since` is when the next round began to wait for a
 /// recovery, and `are_links_unused` says that the nodes never talk to each other.
