@@ -3,7 +3,7 @@
 //! Code names a class only by these constants, so that a search or the compiler finds every place that treats it specially.
 #![allow(missing_docs, reason = "docs/reference/faults.md describes each class")]
 
-pub(crate) const BIT_FLIP: &str = "bit-flip";
+pub const BIT_FLIP: &str = "bit-flip";
 pub const CLIENT_CUT: &str = "client-cut";
 pub const CLOCK: &str = "clock";
 pub const CRASH: &str = "crash";

@@ -152,7 +152,7 @@ pub(crate) fn prove_by_counter(
 /// Returns the load of taking all target nodes down at once: an outage if they exceed the budget.
 pub(crate) fn crash_load(target: Target, nodes: usize, budget: &Budget) -> Load {
     let hit = target.size(nodes);
-    if hit > budget.down { Load::Outage } else { Load::Nodes(hit) }
+    if hit > budget.most_away() { Load::Outage } else { Load::Nodes(hit) }
 }
 
 /// Checks that the target does not exceed the crash budget.

@@ -6,6 +6,7 @@
 //! violation would prove nothing. Requirements on the *machine* are checked by the fault itself
 //! ([`Capability::check_prerequisites`]).
 
+use super::Class;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const DISK_NEEDS: &str = "FUSE and a mount namespace";
@@ -109,6 +110,23 @@ impl Budget {
     pub const fn majority(nodes: usize) -> Self {
         let down = nodes.saturating_sub(1) / 2;
         Self { down, crash: nodes, damaged: down, drift_ppm: 50_000, wall_steps: true }
+    }
+
+    /// Returns how many nodes faults may take away at once. A system that need not serve without a node must still be
+    /// right afterwards, so it loses one at a time, to the classes that it [admits](Self::admits).
+    #[must_use]
+    pub const fn most_away(&self) -> usize {
+        if self.down == 0 { 1 } else { self.down }
+    }
+
+    /// Returns whether faults of this class may hit one of `nodes` nodes. If the system need not serve without a node,
+    /// they must destroy nothing that the other nodes would have to repair.
+    #[must_use]
+    pub fn admits(&self, class: &Class, nodes: usize) -> bool {
+        let ends_processes = class.takes_down && !class.only_stops;
+        let keeps_files =
+            !class.damages_files && !class.is_own && class.power != Capability::Membership;
+        self.down > 0 || !ends_processes || (keeps_files && self.crash >= nodes)
     }
 
     /// Returns whether the system survives the loss of any minority and a crash of all nodes. Such a system may stop

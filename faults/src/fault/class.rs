@@ -118,6 +118,11 @@ impl Class {
         if nodes < fewest {
             return Some(why_too_few);
         }
+        if !budget.admits(self, nodes) {
+            return Some(
+                "a node could lose its data, and the system claims neither `durable` nor that it `survives` the loss of a node",
+            );
+        }
         match self.claim? {
             Claim::Crashes if budget.crash == 0 => {
                 Some("the system does not claim to survive a crash of a node")

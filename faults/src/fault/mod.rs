@@ -96,7 +96,9 @@ pub trait Fault: Send + Sync {
     /// Returns how much of a system of `nodes` nodes the entry disables while it lasts.
     fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {
         let chosen = entry.target.size(nodes);
-        Load::Nodes(entry.shape.map_or(chosen, |shape| shape.load(chosen, nodes, budget.down)))
+        Load::Nodes(
+            entry.shape.map_or(chosen, |shape| shape.load(chosen, nodes, budget.most_away())),
+        )
     }
 
     /// Checks an entry that may have been written by hand. The options must be valid, and the fault must stay within

@@ -144,11 +144,12 @@ impl Budget {
         }
 
         let lost: usize = groups.values().sum();
-        if lost > self.down {
+        let are_admitted = active.iter().all(|fault| self.admits(fault.fault.class(), nodes));
+        let most = if are_admitted { self.most_away() } else { self.down };
+        if lost > most {
             return Err(format!(
-                "{} of {nodes} nodes may be lost at once, at most {} can be (entries {})",
+                "{} of {nodes} nodes may be lost at once, at most {most} can be (entries {})",
                 lost.min(nodes),
-                self.down,
                 ids()
             ));
         }

@@ -112,9 +112,7 @@ impl Settings {
     fn fault(&self, class: &str) -> Result<&'static dyn Fault, ScheduleError> {
         let fault = registry::by_name(class)
             .ok_or_else(|| ScheduleError::UnknownClass(class.to_owned()))?;
-        let no_budget = "the system declares a fault budget of 0 nodes";
-        let unfit = fault.class().why_unfit(self.nodes, &self.budget);
-        let reason = unfit.or((self.budget.down == 0).then_some(no_budget)).map(str::to_owned);
+        let reason = fault.class().why_unfit(self.nodes, &self.budget).map(str::to_owned);
         match reason {
             Some(reason) => Err(ScheduleError::CannotBite { class: class.to_owned(), reason }),
             None => Ok(fault),

@@ -11,6 +11,7 @@ use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::event::{Event, Sink};
+use records::plan::ClaimPlan;
 use records::values::exit::{Exit, Failure};
 use runner::plans::{Plan, Request};
 use std::path::Path;
@@ -191,6 +192,9 @@ pub(super) fn announce(plan: &Plan, screen: &Terminal, is_series: bool) {
     if let Some(warning) = &plan.warning {
         screen.emit(Duration::ZERO, Event::Warning(warning.clone()));
     }
+    for why in plan.claims.iter().filter_map(ClaimPlan::why_untestable) {
+        screen.emit(Duration::ZERO, Event::Warning(why));
+    }
     announce_missing_operations(plan, screen);
     screen.show_omissions(plan, is_series);
 }
@@ -203,11 +207,7 @@ fn announce_settings(plan: &Plan, request: &Request, is_quiet: bool) {
 }
 
 fn announce_missing_operations(plan: &Plan, screen: &Terminal) {
-    if let Some(workload) = plan.workload() {
-        let supported = plan.functions(workload);
-        for f in workload.functions().iter().filter(|f| !supported.contains(f)) {
-            let reason = format!("system `{}` has no such operation", plan.system().name());
-            screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
-        }
+    for (f, reason) in plan.omitted_functions() {
+        screen.emit(Duration::ZERO, Event::Omitted { fault: f.to_owned(), reason });
     }
 }

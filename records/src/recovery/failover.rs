@@ -23,6 +23,11 @@ impl PlanRecord {
             && (1..=self.nodes).any(|node| self.survives_without(&[NodeId(node)]))
     }
 
+    /// Returns whether the system claims to serve while some node is away. Two nodes need not, unless their file says so.
+    pub fn serves_during_faults(&self) -> bool {
+        self.fault_budget.down > 0 || self.kinds.iter().any(|profile| profile.kind.budget.down > 0)
+    }
+
     /// Returns how soon the other nodes must serve after the loss of a minority.
     ///
     /// Returns `None` if the system states no limit, or states that no node takes over from another. The lost node may

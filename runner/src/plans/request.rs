@@ -54,9 +54,9 @@ pub struct Request {
     #[arg(long, value_name = "LEVEL", value_parser = consistency)]
     pub consistency: Option<String>,
     /// Faults to inject, separated by commas, or `none`, `all` or `swarm` (a random part of all);
-    /// `harness list faults` [default: partition]
+    /// `harness list faults` [default: partition, and those that test the claims of a system file]
     ///
-    /// `all,-kill` leaves out a class. A system that is a single server is killed and paused by default.
+    /// `all,-kill` leaves out a class. A single server is killed and paused in place of partitions.
     #[arg(long, value_name = "NAMES")]
     pub faults: Option<String>,
     /// Draw faults only for these comma-separated kinds of node; `harness help system-file`

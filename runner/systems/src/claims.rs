@@ -26,6 +26,8 @@ pub struct FaultProfile {
     pub disk_promises: Promises,
     /// How soon the nodes serve requests again after a fault.
     pub recovery: Recovery,
+    /// The keys of the system's file that claim more than the default faults test, each with the classes that test it.
+    pub stated_claims: Vec<(&'static str, Vec<&'static str>)>,
     /// Whether drawn faults begin with a crash of all nodes.
     pub opens_with_outage: bool,
     /// Whether the system survives damage to any byte of its files, also where it looks like a torn write. A node then
@@ -59,6 +61,7 @@ impl Default for FaultProfile {
             loses_messages: false,
             disk_promises: Promises::Posix,
             recovery: Recovery::unclaimed(Duration::from_secs(60)),
+            stated_claims: Vec::new(),
             opens_with_outage: false,
             survives_damage_anywhere: false,
             survives_downgrade: false,

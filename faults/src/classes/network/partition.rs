@@ -2,7 +2,7 @@
 //! connections.
 //!
 //! The fault counts as effective only if traffic tried to cross a held link during the fault, and none got through. An
-//! attempt to cross means that bytes were read from a sender or were waiting, or that a connection was dialled. The proxy
+//! attempt to cross means that bytes were read from a sender or were waiting, or that a handshake was blocked. The proxy
 //! reads the counters at exactly the moments when the plan takes effect and when it ends.
 //!
 //! A new connection over a held link is either accepted and left waiting, or gets no answer, as in a real network. The
@@ -61,7 +61,7 @@ const CHOICES: [(u64, (PartitionShape, Target)); 15] = [
 fn partition_load(shape: PartitionShape, chosen: usize, nodes: usize, budget: &Budget) -> Load {
     match shape {
         PartitionShape::NoMajority => Load::Outage,
-        _ => Load::Nodes(shape.load(chosen, nodes, budget.down)),
+        _ => Load::Nodes(shape.load(chosen, nodes, budget.most_away())),
     }
 }
 
@@ -78,7 +78,7 @@ fn check_split(side: &[NodeId], nodes: usize, budget: &Budget) -> Result<(), Str
     }
     let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
     let smaller_side = named.min(nodes - named);
-    let most = budget.down;
+    let most = budget.most_away();
     if smaller_side == 0 || smaller_side > most {
         return Err(format!(
             "the smaller side of a split has 1 to {most} nodes here, not {smaller_side}"
@@ -190,7 +190,7 @@ impl Fault for Partition {
         let fits = |shape: PartitionShape, target: Target| {
             nodes >= shape.least_nodes()
                 && match partition_load(shape, target.size(nodes), nodes, budget) {
-                    Load::Nodes(load) => load <= budget.down && shape.permits_leader(nodes),
+                    Load::Nodes(load) => load <= budget.most_away() && shape.permits_leader(nodes),
                     Load::Outage => survives_no_majority(nodes, budget),
                 }
         };
@@ -298,6 +298,7 @@ struct HeldLink {
     waiting_bytes: u64,
     dialled: u64,
     unanswered: u64,
+    hung: u64,
 }
 
 impl HeldLink {
@@ -310,9 +311,19 @@ impl HeldLink {
             waiting_bytes,
             dialled,
             unanswered,
+            hung,
             ..
         } = delta.counters;
-        Some(Self { link, forwarded_bytes, ends, read_bytes, waiting_bytes, dialled, unanswered })
+        Some(Self {
+            link,
+            forwarded_bytes,
+            ends,
+            read_bytes,
+            waiting_bytes,
+            dialled,
+            unanswered,
+            hung,
+        })
     }
 
     fn leaked(&self) -> bool {
@@ -320,7 +331,7 @@ impl HeldLink {
     }
 
     fn was_tried(&self) -> bool {
-        let called = self.dialled > 0 || self.unanswered > 0;
+        let called = self.dialled > 0 || self.unanswered > 0 || self.hung > 0;
         self.read_bytes > 0 || self.waiting_bytes > 0 || called
     }
 }

@@ -75,11 +75,11 @@ impl CrashOptions {
 
     fn load(self, chosen: usize, budget: &Budget) -> Load {
         match self.kind {
-            CrashPattern::Together if chosen > budget.down => Load::Outage,
+            CrashPattern::Together if chosen > budget.most_away() => Load::Outage,
             CrashPattern::Together | CrashPattern::Loop => Load::Nodes(chosen),
             // Only one node is down at a time. But the previous node may still be catching up, and
             // the next one may be any node, so the fault uses the whole budget.
-            CrashPattern::Rolling => Load::Nodes(budget.down.max(1)),
+            CrashPattern::Rolling => Load::Nodes(budget.most_away()),
         }
     }
 }

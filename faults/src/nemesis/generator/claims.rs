@@ -32,7 +32,8 @@ pub(super) fn allow(entries: &[Entry], settings: &Settings) -> bool {
         Load::Outage => *nodes,
     });
 
-    loads.sum::<usize>() <= budget.down && budget.check(entries, *nodes, Counting::Cautious).is_ok()
+    loads.sum::<usize>() <= budget.most_away()
+        && budget.check(entries, *nodes, Counting::Cautious).is_ok()
 }
 
 /// Returns whether an entry hits the nodes of an earlier fault that cuts off or stops them, and so counts already.

@@ -378,7 +378,8 @@ fn is_possible(
     playback: &Playback,
     environment: &dyn Environment,
 ) -> bool {
-    let has_leader = settings.nodes > 1 && !playback.is_leaderless;
+    // If no node may be missing, none has to take over.
+    let has_leader = settings.nodes > 1 && settings.budget.down > 0 && !playback.is_leaderless;
     let minority = Target::Minority.size(settings.nodes);
     let has_need = recipe.need.is_none_or(|need| match need {
         // The failover time is not known yet, so `weight` checks at each draw whether it is quick.

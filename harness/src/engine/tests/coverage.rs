@@ -1,6 +1,7 @@
 //! Tests what whole runs count as tested, in simulated time.
 
 use super::simulation::{Reply, Simulation};
+use reader::verdicts::Subject;
 use records::values::exit::Exit;
 use std::time::Duration;
 use workloads::KvOperation;
@@ -85,4 +86,50 @@ fn a_run_of_all_goes_on_until_every_class_is_tested_unless_its_time_is_fixed() {
 
     let extended = system().run("--faults all --min-time 1s").expect(Exit::Valid);
     assert_eq!(extended.published("coverage")["classes"]["tested"], counts["available"]);
+}
+
+/// The simulated nodes have no disks, so these files allow only kills.
+const DURABLE_PROCESSES: &str = "durable = true\npowers = ['cut', 'kill', 'pause']";
+
+#[test]
+fn the_default_faults_test_the_claim_durable() {
+    let correct = Simulation::of_file(DURABLE_PROCESSES).run("--min-time 5s").expect(Exit::Valid);
+    assert!(correct.check("coverage").tested.contains(&Subject::Claim("durable".to_owned())));
+
+    let forgetful = || Simulation::of_file(DURABLE_PROCESSES).losing_writes();
+    forgetful().run("--min-time 5s").expect(Exit::Invalid);
+    // A user who names the classes gets only those.
+    forgetful().run("--faults partition --min-time 5s").expect(Exit::Valid);
+}
+
+#[test]
+fn a_claim_that_the_run_cannot_test_is_a_doubt() {
+    for (keys, flags, why) in [
+        ("durable = true\npowers = ['cut']", "", "the file allows no crash"),
+        ("durable = true\npowers = ['pause']", "--faults all", "`all` names no class"),
+        (DURABLE_PROCESSES, "--consistency pram", "the model allows lost writes"),
+    ] {
+        let run = Simulation::of_file(keys).run(&format!("--min-time 20s {flags}"));
+        let doubts = &run.check("coverage").doubts;
+        assert!(doubts.iter().any(|doubt| doubt.id == "untested-durable"), "{why}: {doubts:?}");
+    }
+}
+
+#[test]
+fn a_run_that_has_failed_does_not_go_on() {
+    // No write from before a kill is ever read after it, because the kill loses them all.
+    let system = Simulation::of_file("durable = true").losing_writes();
+    let run = system.run("--nodes 1 --faults kill --min-time 10s").expect(Exit::Invalid);
+    let observations = run.lines("cluster.jsonl");
+    let heal = observations.iter().find(|seen| seen["phase"] == "heal").unwrap();
+    let end_of_work = Duration::from_nanos(heal["time"].as_u64().unwrap());
+    assert!(end_of_work < Duration::from_secs(12), "{end_of_work:?}");
+}
+
+#[test]
+fn two_nodes_need_not_serve_while_one_is_away() {
+    for class in ["partition", "pause", "kill"] {
+        let flags = format!("--nodes 2 --faults {class} --min-time 5s");
+        Simulation::of_file("durable = true").run(&flags).expect(Exit::Valid);
+    }
 }

@@ -55,18 +55,6 @@ fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
 }
 
 #[test]
-fn a_fault_that_the_system_forbids_is_not_advised() {
-    // A kill would test durability, but `powers` allows only pauses.
-    let run =
-        Simulation::of_file("durable = true\npowers = ['pause']").run("--faults all --time 9s");
-    let warnings = run.check("coverage").warnings.concat();
-    assert!(
-        warnings.contains("durability was not tested") && !warnings.contains("`kill`"),
-        "{warnings}"
-    );
-}
-
-#[test]
 fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
     let systems = [Simulation::default, || Simulation::of_file("")];
     for (system, faults) in systems.into_iter().zip(["all", "partition,kill,pause"]) {

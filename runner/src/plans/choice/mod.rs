@@ -1,5 +1,4 @@
-//! Chooses the fault classes and the size of the cluster for `--faults all` and `--faults swarm`, and the
-//! default classes.
+//! Chooses the fault classes and the size of the cluster for `--faults all` and `--faults swarm`.
 //!
 //! A fixed time may be too short for every class, because a fault must last until the remaining nodes have elected a leader and
 //! taken writes. Such a run only plays as many classes as fit, and consecutive seeds choose different ones.
@@ -7,8 +6,6 @@
 mod description;
 pub(super) mod settings;
 
-use crate::systems::System;
-use faults::class_name;
 use faults::{Capability, Fault, Intensity, Random, registry};
 use records::plan::{Omission, OmissionCause};
 use records::values::duration;
@@ -34,20 +31,6 @@ const LEASES_STREAM: u64 = 3;
 /// snapshot, which may hide that its own state was wrong.
 const SNAPSHOT_FACTORS: [u64; 3] = [1, 6, 30];
 
-/// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.
-pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
-    let is_single = nodes == 1 && system.fault_budget(nodes).down > 0;
-    let allows = |capability: Capability| {
-        is_single && system.profile().faults.capabilities.contains(&capability)
-    };
-    match [allows(Capability::Kill), allows(Capability::Pause)] {
-        [true, true] => "kill,pause",
-        [true, false] => class_name::KILL,
-        [false, true] => class_name::PAUSE,
-        [false, false] => class_name::PARTITION,
-    }
-}
-
 /// Returns the cluster size for this seed, or `None` if the system supports none of these.
 pub(super) fn nodes(sizes: [u16; 6], seed: Seed, is_possible: impl Fn(u16) -> bool) -> Option<u16> {
     let sizes: Vec<u16> = sizes.into_iter().filter(|&size| is_possible(size)).collect();
@@ -66,10 +49,11 @@ pub(super) fn has_leases(seed: Seed) -> bool {
     deal(&[true, true, false], 1, seed, LEASES_STREAM) == [true]
 }
 
-/// Chooses the classes for `--faults all`: all core classes and some of the others. If the nodes use UDP, faults of single
-/// packets count as core classes. Also returns the classes that this seed omits.
+/// Chooses the classes for `--faults all`: all core classes, the `claimed` ones, and some of the others. If the nodes use
+/// UDP, faults of single packets count as core classes. Also returns the classes that this seed omits.
 pub(super) fn some_of_all(
     available: Vec<String>,
+    claimed: &[String],
     uses_udp: bool,
     time: Duration,
     seed: Seed,
@@ -79,8 +63,9 @@ pub(super) fn some_of_all(
         let is_asked_for = fault.class().power == Capability::Message;
         fault.class().is_core || is_asked_for || (uses_udp && fault.class().needs_packets)
     };
-    let (core, others): (Vec<String>, Vec<String>) =
-        available.into_iter().partition(|class| registry::by_name(class).is_some_and(is_core));
+    let (core, others): (Vec<String>, Vec<String>) = available.into_iter().partition(|class| {
+        claimed.contains(class) || registry::by_name(class).is_some_and(is_core)
+    });
 
     let places_for_others = fitting(time).saturating_sub(core.len());
     let drawn = deal(&others, places_for_others, seed, CLASSES_STREAM);

@@ -39,7 +39,7 @@ fn consecutive_seeds_share_out_all_values() {
 fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
     let mut played = BTreeSet::new();
     for seed in 0..(all().len() as u64 - 7).div_ceil(3) {
-        let (chosen, left) = some_of_all(all(), false, Duration::from_secs(60), Seed(seed));
+        let (chosen, left) = some_of_all(all(), &[], false, Duration::from_secs(60), Seed(seed));
         assert_eq!(
             (chosen.len(), left.len()),
             (10, all().len() - 10),
@@ -59,6 +59,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
 
     let (chosen, left) = some_of_all(
         all(),
+        &[],
         false,
         super::TIME_PER_CLASS * u32::try_from(all().len()).unwrap(),
         Seed(1),
@@ -73,7 +74,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
 #[test]
 fn a_short_run_keeps_all_core_classes() {
     // 30 s would fit only five classes.
-    let (chosen, _) = some_of_all(all(), false, Duration::from_secs(30), Seed(1));
+    let (chosen, _) = some_of_all(all(), &[], false, Duration::from_secs(30), Seed(1));
     assert_eq!(
         chosen,
         ["kill", "partition", "pause", "power-loss", "slow", "snapshot", "transfer"]
@@ -102,7 +103,8 @@ fn nodes_that_use_udp_always_get_the_faults_of_packets() {
     let available = [all(), vec!["packet-loss".to_owned()]].concat();
     let seeds_with_loss = |uses_udp| {
         let time = Duration::from_secs(40);
-        let chosen = (0..20).map(|seed| some_of_all(available.clone(), uses_udp, time, Seed(seed)));
+        let chosen =
+            (0..20).map(|seed| some_of_all(available.clone(), &[], uses_udp, time, Seed(seed)));
         chosen.filter(|(classes, _)| classes.iter().any(|class| class == "packet-loss")).count()
     };
     // Without UDP, `packet-loss` competes with the other classes, and only a few of the 20 seeds draw it.

@@ -22,6 +22,7 @@ impl Plan {
     pub fn remove_classes(&mut self, classes: &[String]) {
         let record = &mut self.record;
         record.faults.retain(|class| !classes.contains(class));
+        record.claims.retain(|claim| !claim.classes.iter().any(|class| classes.contains(class)));
         record.intensities.retain(|class, _| !classes.contains(class));
 
         let of_rounds =

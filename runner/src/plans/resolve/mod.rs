@@ -134,6 +134,7 @@ impl Plan {
             intensities: selected.intensities,
             swarm: selected.swarm,
             omitted: selected.omitted,
+            claims: selected.claims,
             schedule: Schedule::default(),
             rounds: Vec::new(),
             replayed: Vec::new(),
@@ -232,6 +233,7 @@ impl Plan {
         self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
         self.faults.sort_unstable();
         self.omitted.clear();
+        self.claims.clear();
         self.swarm.clear();
         self.intensities.clear();
 

@@ -90,10 +90,9 @@ fn none_and_all() {
     let none = resolve("--faults none --nodes 1 --clients 1").unwrap();
     assert!(!none.has_rounds() && none.faults.is_empty());
 
-    for faults in ["all", "swarm"] {
-        let refusal = resolve(&format!("--faults {faults} --nodes 1")).unwrap_err();
-        assert!(refusal.contains("would inject no fault"), "{refusal}");
-    }
+    let single = resolve("--faults all --nodes 1").unwrap();
+    let has = |class: &str| single.faults.iter().any(|planned| planned == class);
+    assert!(has("kill") && !has("partition"), "one node keeps its data, but has no link");
 }
 
 #[test]

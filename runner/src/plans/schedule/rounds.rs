@@ -143,14 +143,20 @@ impl Plan {
         request.election.is_none() && self.election < usual.election
     }
 
-    /// Resolves `request` again, as if it named the system's default timers.
+    /// Resolves `request` again, as if it named the system's default timers. The new plan must test the same classes.
+    /// Its rounds are slower, so it goes on until it has, even if the request fixes the time.
     ///
     /// # Errors
     /// When the machines no longer allow the run.
     pub fn with_slower_timers(&self, request: &Request) -> Result<Self, Failure> {
         let election = Some(self.system().profile().nodes.timing.election);
-        let request = Request { election, ..request.clone() };
+        let min_time = Some(request.least_time());
+        let request =
+            Request { election, min_time, time: Request::default().time, ..request.clone() };
+
         let mut plan = Self::resolve_for(&request, self.seed, self.subject.clone())?;
+        plan.faults.clone_from(&self.faults);
+        plan.omitted.clone_from(&self.omitted);
         plan.has_slower_timers = true;
         Ok(plan)
     }
@@ -200,6 +206,8 @@ mod tests {
         assert_eq!(Some(replay.attempt), request.attempt, "the user has given it");
         assert_eq!((replay.seed, replay.nodes), (fast.seed, fast.nodes));
         assert!(replay.has_slower_timers);
+        assert_eq!(replay.faults, fast.faults, "a busy machine must not make a pass easier");
+        assert_eq!((replay.time, replay.pacing.min_time), (fast.time, Some(fast.time)));
         assert!(!slower.has_shortened_timers(&request), "a run starts again only once");
     }
 }

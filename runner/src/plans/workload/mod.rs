@@ -4,9 +4,9 @@
 
 pub(super) mod model;
 
-use super::Subject;
 use super::programs;
 use super::request::Request;
+use super::{Plan, Subject};
 use crate::systems::{PROGRAMS, System};
 use records::plan::workload::{by_name, check_model};
 use records::values::exit::Failure;
@@ -87,30 +87,47 @@ pub(super) fn find_operations(
     system: &dyn System,
     consistency: Option<&str>,
 ) -> Vec<String> {
-    // A system lists only functions of built-in workloads.
-    let supported = if workload.name() == ExternalModel::NAME {
-        None
-    } else {
-        system.profile().clients.operations.as_ref()
-    };
-
-    // Weaker models that follow sessions ignore real time, so they run without deletes.
-    // There, a read of a missing key could have seen almost any delete, which would hide violations.
-    let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
-        && workloads::register_model(workload, consistency)
-            .is_none_or(|model| model.has_sessions());
-
-    let is_used = |f: &&str| {
-        if omits_deletes && *f == "delete" {
-            return false;
-        }
-        match supported {
-            Some(functions) => functions.contains(f),
-            None => !workload.properties().opt_in.contains(f),
-        }
-    };
-
+    let is_used = |f: &&str| why_omitted(f, workload, system, consistency).is_none();
     let (used, unused): (Vec<&str>, Vec<&str>) =
         workload.functions().iter().copied().partition(is_used);
     if unused.is_empty() { Vec::new() } else { used.into_iter().map(str::to_owned).collect() }
+}
+
+/// Says why a run does not use the function `f` of its workload, or returns `None` if it does.
+fn why_omitted(
+    f: &str,
+    workload: &dyn Workload,
+    system: &dyn System,
+    consistency: Option<&str>,
+) -> Option<String> {
+    // A system lists only functions of built-in workloads.
+    let is_supported = match &system.profile().clients.operations {
+        Some(functions) if workload.name() != ExternalModel::NAME => functions.contains(&f),
+        _ => !workload.properties().opt_in.contains(&f),
+    };
+    if !is_supported {
+        return Some(format!("system `{}` has no such operation", system.name()));
+    }
+
+    // Weaker models that follow sessions ignore real time, so they run without deletes.
+    let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
+        && workloads::register_model(workload, consistency)
+            .is_none_or(|model| model.has_sessions());
+    let model = consistency?;
+    (omits_deletes && f == "delete").then(|| {
+        format!("under `{model}`, almost any delete could explain a missing key, and would hide violations")
+    })
+}
+
+impl Plan {
+    /// Returns the functions of the workload that clients do not invoke, each with the reason.
+    pub fn omitted_functions(&self) -> Vec<(&'static str, String)> {
+        let Some(workload) = self.workload() else { return Vec::new() };
+        let used = self.functions(workload);
+        let with_reason = |f: &&'static str| {
+            let why = why_omitted(f, workload, &**self.system(), self.consistency.as_deref());
+            (*f, why.unwrap_or_else(|| "the replayed run did not use it".to_owned()))
+        };
+        workload.functions().iter().filter(|f| !used.contains(f)).map(with_reason).collect()
+    }
 }

@@ -1,6 +1,8 @@
 //! Puts the check `coverage` together from its parts.
 
-use super::{Conditions, classes, coverage_of, failover, moments, outages, programs, repeats};
+use super::{
+    Conditions, claims, classes, coverage_of, failover, moments, outages, programs, repeats,
+};
 use super::{stalled_rounds, upgrades};
 use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::checks::{crash_states, promises};
@@ -39,6 +41,7 @@ pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
     let struck = if plan.strikes_moments() { evidence.further.moments.as_ref() } else { None };
     check.details.crash_points = struck.map(moments::struck);
     check.details.all_synced = receipts.iter().any(faults::PowerLoss::found_all_synced);
+    claims::judge(&mut check, &conditions, plan);
     if !plan.has_only_programs() {
         outages::note_durability(&mut check, &conditions, &plan.fault_budget);
     }

@@ -45,6 +45,9 @@ pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord, rec
         return;
     }
 
+    if !plan.serves_during_faults() {
+        return;
+    }
     let Some(longest) = partitions(facts).map(length).max() else { return };
     let failover_time = plan.pacing.failover.or(median);
     let has_failovers =

@@ -1,10 +1,11 @@
 //! The check `coverage`: a run has tested only what could have failed.
 //!
 //! `assembly` puts the check together. `classes` says which classes of faults were tested, `conditions` what clients
-//! must have done around them, and `writes` reads the history for that. `outages` reports on durability.
-//! This file counts the faults, and judges the work. `files` has the whole check for a history without a run.
+//! must have done around them, and `writes` reads the history for that. `outages` reports on durability, and
+//! `claims` on what the system's file states. This file counts the faults, and judges the work. `files` has the whole check for a history without a run.
 
 mod assembly;
+mod claims;
 pub(crate) mod classes;
 mod conditions;
 mod failover;
@@ -32,6 +33,7 @@ use crate::verdicts::{
 use faults::class_name;
 use history::{Nanos, NodeId};
 use records::event::Phase;
+use records::plan::PlanRecord;
 use records::recovery::{WaitRecord, time_between};
 use records::values::text::thousands;
 use records::{Counters, Observed};
@@ -59,7 +61,9 @@ fn coverage_of(conditions: &Conditions<'_>, causes: Vec<Doubt>, is_halted: bool)
     // A single node serves nothing while it is down, and a cluster nothing while a majority is.
     let could_serve =
         effective.any(|fault| conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes));
-    if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
+    let must_serve =
+        facts.nodes != 1 && conditions.plan.is_none_or(PlanRecord::serves_during_faults);
+    if could_serve && must_serve && coverage.ok_during_faults == 0 {
         let doubt = Doubt::untested(
             Subject::Work,
             "no operation succeeded during a fault",

@@ -1,12 +1,13 @@
 //! Says in the check `coverage` whether a run tested durability.
 //!
 //! While one node at a time loses its data, the other nodes repair it. Only a crash of all nodes shows what was
-//! durable. A run need not have such a crash, unless it has seen a node that never syncs.
+//! durable. A run whose classes the user has named need not have such a crash, unless it has seen a node that never syncs.
 
 use super::Conditions;
 use crate::verdicts::{Check, Doubt, Durability, Subject, Verdict};
 use faults::{Budget, Capability, PowerLoss, Receipt, registry};
 use history::NodeId;
+use records::plan::ClaimPlan;
 use std::collections::BTreeMap;
 
 /// How many syncs a server is assumed to make while it starts. One that syncs its writes soon makes far more.
@@ -31,16 +32,13 @@ pub(in crate::verdicts) fn note_durability(
 ) {
     let Conditions { facts, receipts, .. } = conditions;
     let tested = tested_durability(conditions);
-    let is_untested = tested == Durability::Untested;
     check.details.durability = Some(tested);
-    // The advice is for the authors of system files. A built-in system (`own_clients`) gets only a short remark.
-    if !facts.own_clients {
-        check.warnings.extend(durability_warning(tested, conditions, budget));
-    } else if is_untested && check.verdict() == Verdict::Valid && !receipts.is_empty() {
+    if tested != Durability::PowerLoss && check.verdict() == Verdict::Valid && !receipts.is_empty()
+    {
         check.details.durability_untested = Some(why_untested(conditions).to_owned());
     }
 
-    let claim = Subject::claim("durable");
+    let claim = Subject::claim(ClaimPlan::DURABLE);
     if let Some(text) = never_synced(receipts) {
         let is_claimed = facts.nodes > 1 && budget.crash >= usize::from(facts.nodes);
         if is_claimed && tested != Durability::PowerLoss && !conditions.is_refuted {
@@ -54,7 +52,7 @@ pub(in crate::verdicts) fn note_durability(
 }
 
 /// Returns the hardest kind of outage that would have shown a lost write.
-fn tested_durability(conditions: &Conditions<'_>) -> Durability {
+pub(super) fn tested_durability(conditions: &Conditions<'_>) -> Durability {
     let mut tested = Durability::Untested;
     for outage in conditions.outages().filter(|outage| conditions.tests_durability(outage)) {
         if registry::needs(&outage.fault, Capability::Disk) {
@@ -65,38 +63,21 @@ fn tested_durability(conditions: &Conditions<'_>) -> Durability {
     tested
 }
 
-/// Says why no power loss tested durability. Returns `None` if a power loss did.
-fn durability_warning(
-    tested: Durability,
-    conditions: &Conditions<'_>,
-    budget: &Budget,
-) -> Option<String> {
-    if tested == Durability::PowerLoss {
-        return None;
-    }
-    let lacks_only_claim = budget.crash < usize::from(conditions.facts.nodes)
-        && conditions.properties.shows_lost_writes
-        && conditions.outages().next().is_none();
-    let warning = if conditions.outages().any(|outage| conditions.has_missed_data(outage)) {
-        "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing"
-    } else if tested == Durability::Crash {
-        "durability was tested only by kills, which keep unsynced data, and not by a power loss of all nodes"
-    } else if lacks_only_claim {
-        "durability was not tested: all nodes crash at once only if the system's file says `durable = true`"
-    } else {
-        return Some(format!("durability was not tested: {}", why_untested(conditions)));
-    };
-    Some(warning.to_owned())
-}
-
-/// Says why no crash tested durability. It gives no advice, because the plan does not record which faults the system
+/// Says why no power loss tested durability. It gives no advice, because the plan does not record which faults the system
 /// and the machine would allow.
-fn why_untested(conditions: &Conditions<'_>) -> &'static str {
+pub(super) fn why_untested(conditions: &Conditions<'_>) -> &'static str {
     let mut planned = conditions.plan.iter().flat_map(|plan| &plan.faults);
+    let nodes = usize::from(conditions.facts.nodes);
     if !conditions.properties.shows_lost_writes {
         "this workload or model cannot show a lost write"
+    } else if conditions.outages().any(|outage| conditions.has_missed_data(outage)) {
+        "no node synced a file in {data}, and files elsewhere lose nothing"
+    } else if tested_durability(conditions) == Durability::Crash {
+        "the nodes were only killed, which keeps unsynced data, and never lost power all at once"
     } else if conditions.outages().next().is_some() {
         "no write from before a crash of all nodes was read after it"
+    } else if conditions.plan.is_some_and(|plan| plan.fault_budget.crash < nodes) {
+        "the system does not claim to be `durable`"
     } else if planned
         .any(|class| registry::by_name(class).is_some_and(|fault| fault.class().tests_crashes))
     {

@@ -208,7 +208,7 @@ impl<'a> Review<'a> {
             check.hints.push(NO_FAILOVER_HINT.to_owned());
         }
         if verdict == Verdict::Unknown {
-            check.doubts[0].remedy = self.remedy();
+            check.doubts[0].remedy = self.way_to_judge();
             check.warnings.extend(errors);
             return check;
         }
@@ -299,8 +299,15 @@ impl<'a> Review<'a> {
         down.iter().any(|node| !absence.away.contains(node))
     }
 
-    /// Says what it takes to judge a silence.
+    /// Says what it takes to judge a silence, or to pass without a failover.
     fn remedy(&self) -> String {
+        if self.has_seen_failover() {
+            return self.way_to_judge();
+        }
+        format!("{NO_FAILOVER_HINT}; otherwise {}", self.way_to_judge())
+    }
+
+    fn way_to_judge(&self) -> String {
         match self.plan.failover_limit() {
             None => {
                 "state a `recovery_limit` in the system's file to make a longer silence invalid"

@@ -8,7 +8,22 @@ use crate::systems::{KindProfile, System};
 use faults::{Entry, Fault, NodeKind, PartitionShape, Schedule};
 use records::values::exit::Failure;
 
-/// Returns the kinds that drawn faults may hit: those of `--faults-on`, or else all.
+/// Returns the kinds that drawn faults may hit. Without `--faults-on`, a kind that can spare no node, such as a single
+/// proxy, is left alone if another kind can spare one.
+pub(in crate::plans) fn drawn(
+    request: &Request,
+    system: &dyn System,
+    nodes: u16,
+) -> Result<Vec<NodeKind>, Failure> {
+    let mut kinds = chosen(request, system, nodes)?;
+    let can_spare_node = |kind: &NodeKind| kind.budget.down > 0;
+    if request.faults_on.is_empty() && kinds.iter().any(can_spare_node) {
+        kinds.retain(can_spare_node);
+    }
+    Ok(kinds)
+}
+
+/// Returns the kinds of `--faults-on`, or else all.
 pub(in crate::plans) fn chosen(
     request: &Request,
     system: &dyn System,
@@ -27,13 +42,8 @@ pub(in crate::plans) fn chosen(
 /// Checks whether faults of this class can hit a kind within its budget. The error says why not.
 pub(in crate::plans) fn admit(fault: &dyn Fault, kind: &NodeKind) -> Result<(), String> {
     check_only_kind(fault, kind)?;
-    let NodeKind { name, nodes, budget, .. } = kind;
-    let nodes = nodes.len();
-    match fault.class().why_unfit(nodes, budget) {
+    match fault.class().why_unfit(kind.nodes.len(), &kind.budget) {
         Some(reason) => Err(reason.to_owned()),
-        None if budget.down == 0 => {
-            Err(format!("the kind `{name}` can lose no node; see its `survives`"))
-        }
         None => Ok(()),
     }
 }
@@ -126,10 +136,13 @@ fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
     // In a cluster of one kind, an isolated majority keeps working. Here it is also cut off from
     // the other kinds, so its nodes count as down.
     if entry.shape == Some(PartitionShape::Isolate)
-        && chosen > kind.budget.down
+        && chosen > kind.budget.most_away()
         && chosen * 2 > nodes
     {
-        return Err(format!("{chosen} nodes are isolated, at most {} can be", kind.budget.down));
+        return Err(format!(
+            "{chosen} nodes are isolated, at most {} can be",
+            kind.budget.most_away()
+        ));
     }
     kind.localize(entry).map_err(|node| format!("{node} is not of this kind"))
 }
@@ -158,7 +171,7 @@ impl Plan {
         })
     }
 
-    /// Notes the kinds that drawn faults hit: those of `--faults-on`, or else all, if a class of the run fits them.
+    /// Notes the kinds that drawn faults may hit, if a class of the run fits them.
     pub(super) fn choose_kinds(
         &mut self,
         request: &Request,
@@ -167,7 +180,7 @@ impl Plan {
         if self.kinds.is_empty() {
             return Ok(());
         }
-        let mut kinds = chosen(request, system, self.nodes)?;
+        let mut kinds = drawn(request, system, self.nodes)?;
         kinds.retain(|kind| !self.classes_of(kind).is_empty());
         self.hit_kinds = kinds.into_iter().map(|kind| kind.name).collect();
         self.spares_kinds = !request.faults_on.is_empty();

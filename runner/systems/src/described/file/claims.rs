@@ -2,12 +2,13 @@
 
 use super::Description;
 use super::client::ClientKey;
-use super::clocks::ClockClaim;
+use super::clocks::{ClockClaim, Tolerance};
 use super::entry::{Entry, Parsed};
 use crate::Profile;
 use faults::class_name;
 use faults::disk::Promises;
-use faults::{Budget, Capability};
+use faults::{Budget, Capability, Fault, OwnClass};
+use records::plan::ClaimPlan;
 
 /// The possible values of the key `powers`: the ways in which faults can act on the nodes.
 const CAPABILITIES: [(&str, Capability); 4] = [
@@ -116,6 +117,31 @@ impl Claims {
             faults.rule_out(Capability::Disk, why);
         }
     }
+}
+
+/// Returns the claims of `file` that need faults of their own, each with the classes that test it.
+pub(super) fn stated(file: &Description) -> Vec<(&'static str, Vec<&'static str>)> {
+    let claims = &file.claims;
+    let forbids_disk = claims.lists_capabilities && !file.capabilities.contains(&Capability::Disk);
+    let forbids_power_loss =
+        forbids_disk || file.does_not_survive.iter().any(|class| class == class_name::POWER_LOSS);
+    // A file that forbids power losses claims only that its data outlives its processes.
+    let outage = if forbids_power_loss { class_name::KILL } else { class_name::POWER_LOSS };
+    let has_wipe = file.own_faults.iter().any(|fault| fault.class.class().name == OwnClass::WIPE);
+
+    let all = [
+        (claims.durable, ClaimPlan::DURABLE, vec![outage]),
+        (
+            claims.survives_damage,
+            "survives_damage",
+            vec![class_name::BIT_FLIP, class_name::TRUNCATE],
+        ),
+        (claims.clocks.skew != Tolerance::None, "clock_skew", vec![class_name::CLOCK]),
+        (claims.survives_replays, "survives_replays", vec![class_name::MESSAGE]),
+        (has_wipe, OwnClass::WIPE, vec![OwnClass::WIPE]),
+    ];
+    let stated = all.into_iter().filter(|(is_stated, ..)| *is_stated);
+    stated.map(|(_, key, classes)| (key, classes)).collect()
 }
 
 pub(super) fn powers(entry: &Entry<'_>, file: &mut Description) -> Parsed {

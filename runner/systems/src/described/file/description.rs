@@ -87,6 +87,7 @@ impl Description {
     /// Adds the claims to the system's profile, and the values that only the rest of the harness uses.
     pub(in super::super) fn add_to(&self, profile: &mut Profile) {
         self.claims.add_to(profile);
+        profile.faults.stated_claims = claims::stated(self);
         profile.failover = self.failover;
         profile.is_leaderless = self.is_leaderless;
         profile.uses_udp = self.uses_udp;
