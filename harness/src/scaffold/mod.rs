@@ -43,6 +43,19 @@ const EXAMPLES: &[(&str, &[File])] = &[
     ("tls", embedded!("init": "tls.toml", "http_stand_in.py")),
     ("zookeeper", embedded!("servers": "zookeeper.toml", "zookeeper_client.py", "protocol.py")),
 ];
+/// The words that the command of an example needs. A real server gets the settings under which it keeps its promises.
+const FURTHER_WORDS: &[(&str, &str)] = &[
+    ("galera", "-- snapshot_isolation=ON sync_wait=1"),
+    ("mariadb", "-- net_timeout=2"),
+    ("model", "--model ./model.py"),
+    ("patroni", "-- synchronous=true"),
+    ("rabbitmq", "-- queue=quorum"),
+    ("redis-cluster", "--nodes 3 -- replicas=0 repair=yes durable=false"),
+    ("redis-replicas", "-- restore=yes"),
+    ("zookeeper", "-- repair=yes durable=false"),
+];
+/// The examples of a server that has no such setting.
+const UNSAFE_EXAMPLES: [&str; 3] = ["nats", "nats-api", "nats-queue"];
 /// The system file to start from, and the server that it runs until the user names another.
 const TEMPLATE: &[File] = embedded!("init": "system.toml", "stand_in.py");
 /// The system file for a compose file. [`compose_file`] fills in the words in capitals.
@@ -235,7 +248,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let build = if needs_client { client.build } else { None };
     let must_adapt_client = outline.is_some() && needs_client && is_program;
-    print_next_steps(&args.folder, &names, build, must_adapt_client, help_page)?;
+    print_next_steps(args, &names, build, must_adapt_client, help_page)?;
     Ok(Exit::Valid)
 }
 
@@ -248,13 +261,13 @@ fn own_node() -> String {
 /// Says which files were written, and how to run them. The first of `names` is the system file. `build` is the command
 /// that builds the client.
 fn print_next_steps(
-    folder: &Path,
+    args: &Args,
     names: &[&str],
     build: Option<&str>,
     must_adapt_client: bool,
     help_page: &str,
 ) -> Result<(), Failure> {
-    let folder = shell_path(&folder.to_string_lossy());
+    let folder = shell_path(&args.folder.to_string_lossy());
     let build = build.map(|command| format!("  {command}\n")).unwrap_or_default();
     let step = if must_adapt_client {
         "Make the client speak your system's protocol, and check system.toml. Then run them"
@@ -264,13 +277,20 @@ fn print_next_steps(
         "To run them"
     };
 
-    let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
+    let example = args.example.as_deref().unwrap_or_default();
+    let further = FURTHER_WORDS.iter().find(|(name, _)| *name == example);
+    let further = further.map(|(_, words)| format!(" {words}")).unwrap_or_default();
+    let caveat = match UNSAFE_EXAMPLES.contains(&example) {
+        true => "This server has known weaknesses in every setting, so the run may be invalid.\n",
+        false => "",
+    };
+
     let written = names.join(", ");
     let system = names[0];
     let program = terminal::program::word_after_cd();
     terminal::to_stdout(&format!(
-        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  {program} run --system {system}{model} --rate 100\n\n\
-         `{program} help {help_page}` explains the files.\n"
+        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  {program} run --system {system} --rate 100{further}\n\n\
+         {caveat}`{program} help {help_page}` explains the files.\n"
     ))
 }
 

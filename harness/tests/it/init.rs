@@ -1,8 +1,8 @@
 //! Tests that what `harness init` writes can be run.
 
-use crate::command::{Place, side_by_side};
+use crate::command::{Left, Place, side_by_side};
 use crate::described::place_to_run;
-use crate::skip::has_program;
+use crate::skip::{has_disks, has_program, say};
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
@@ -44,18 +44,40 @@ fn the_python_client_runs_and_is_never_overwritten() {
     assert_eq!((again.code, place.read("new/client.py").as_str()), (254, "mine"));
 }
 
+/// A template that claims `durable` gets power losses.
+fn place_with_disks() -> Option<Place> {
+    if has_disks() { place_to_run() } else { None }
+}
+
+/// Runs `harness init new` with these flags, and then the run that it prints, which must be valid.
+///
+/// The run is shortened, but goes on until it has tested enough. `.ci/templates` runs it as it is printed.
+fn assert_printed_run_is_valid(place: &Place, flags: &str) {
+    let printed = place.harness(&format!("init new {flags}")).stdout;
+    let (_, words) = printed.lines().find_map(|line| line.split_once("harness run ")).unwrap();
+    let mut command = place.command(&format!("run --min-time 2s --results ../results {words}"));
+    let left = Left::of(command.current_dir(place.directory.path().join("new")).output().unwrap());
+    if left.code == 254 && left.stderr.contains("install the package") {
+        return say(&format!("skipped: {}", left.stderr));
+    }
+    place.valid_by("results", || left);
+}
+
 #[test]
-fn each_protocol_has_a_start_that_runs() {
+fn the_printed_run_of_each_stand_in_is_valid() {
+    let templates = ["", "--client http", "--example api", "--example model", "--example tls"];
+    side_by_side(templates, |flags| {
+        let Some(place) = place_with_disks() else { return };
+        assert_printed_run_is_valid(&place, flags);
+    });
+}
+
+#[test]
+fn the_printed_run_of_each_protocol_is_valid() {
     let postgres = cfg!(feature = "postgres").then_some("postgres");
-    side_by_side(["http", "grpc", "redis", "etcd"].into_iter().chain(postgres), |name| {
-        let Some(place) = place_to_run() else { return };
-        assert_eq!(place.harness(&format!("init {name} --client {name}")).code, 0);
-        let words = "--faults none --clients 3 --rate 200 --min-time 500ms --timeout 20s";
-        let left = place.harness(&format!("run --system {name}/{name}.toml {words}"));
-        if left.code == 254 && left.stderr.contains("install the package") {
-            return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
-        }
-        assert_eq!(left.code, 0, "{name}: {} {}", left.stdout, left.stderr);
+    side_by_side(["grpc", "redis", "etcd"].into_iter().chain(postgres), |name| {
+        let Some(place) = place_with_disks() else { return };
+        assert_printed_run_is_valid(&place, &format!("--client {name}"));
     });
 }
 
