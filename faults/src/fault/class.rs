@@ -120,7 +120,7 @@ impl Class {
         }
         if !budget.admits(self, nodes) {
             return Some(
-                "a node could lose its data, and the system claims neither `durable` nor that it `survives` the loss of a node",
+                "a node could lose data, and the system can spare no node; see `survives` and `durable`",
             );
         }
         match self.claim? {

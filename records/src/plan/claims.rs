@@ -19,6 +19,14 @@ impl ClaimPlan {
     /// The key of the claim that acknowledged data outlives a crash of all nodes.
     pub const DURABLE: &str = "durable";
 
+    /// Takes a class that the user has excluded out of the `claims`. A claim without a class need not be tested.
+    pub fn leave_out(claims: &mut Vec<Self>, excluded: &str) {
+        claims.retain_mut(|claim| {
+            claim.classes.retain(|class| class != excluded);
+            !claim.classes.is_empty()
+        });
+    }
+
     /// Says why the run cannot test the claim, or returns `None` if it can.
     pub fn why_untestable(&self) -> Option<String> {
         Some(format!("`{}` cannot be tested: {}", self.key, self.obstacle.as_ref()?))

@@ -23,9 +23,14 @@ impl PlanRecord {
             && (1..=self.nodes).any(|node| self.survives_without(&[NodeId(node)]))
     }
 
-    /// Returns whether the system claims to serve while some node is away. Two nodes need not, unless their file says so.
-    pub fn serves_during_faults(&self) -> bool {
-        self.fault_budget.down > 0 || self.kinds.iter().any(|profile| profile.kind.budget.down > 0)
+    /// Returns whether the system claims to serve during a fault of these nodes. It need not if their kind can spare no
+    /// node, as in a cluster of two.
+    pub fn serves_during_fault_of(&self, hit: &[NodeId]) -> bool {
+        if self.kinds.is_empty() {
+            return self.fault_budget.down > 0;
+        }
+        let mut kinds = self.kinds.iter().map(|profile| &profile.kind);
+        kinds.all(|kind| kind.budget.down > 0 || !hit.iter().any(|node| kind.nodes.contains(node)))
     }
 
     /// Returns how soon the other nodes must serve after the loss of a minority.

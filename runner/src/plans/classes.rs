@@ -57,7 +57,7 @@ impl SelectedFaults {
             let message = "`--faults` leaves out every class that fits this system";
             return Err(Failure::usage(message).hint("`--faults none` runs without faults"));
         }
-        self.claims.retain(|claim| !claim.classes.iter().any(|class| class == name));
+        ClaimPlan::leave_out(&mut self.claims, name);
         let excluded = self.classes.extract_if(.., |class| class == name);
         let omitted = excluded.map(|fault| Omission {
             fault,
@@ -155,6 +155,8 @@ fn find_claims(system: &dyn System, applicable: Applicable<'_>) -> Vec<ClaimPlan
         for fault in classes.iter().filter_map(|class| faults::registry::by_name(class)) {
             match applicable(fault) {
                 Ok(()) => usable.push(fault.name().to_owned()),
+                // The file itself excludes this class from its claim.
+                Err(UnusableClass::NotSurvived(_)) => {}
                 Err(why) => {
                     first_obstacle.get_or_insert(format!("it needs {}, but {why}", fault.name()));
                 }
@@ -162,12 +164,12 @@ fn find_claims(system: &dyn System, applicable: Applicable<'_>) -> Vec<ClaimPlan
         }
 
         let key = (*key).to_owned();
-        claims.push(if usable.is_empty() {
+        if !usable.is_empty() {
+            claims.push(ClaimPlan { key, classes: usable, obstacle: None });
+        } else if first_obstacle.is_some() {
             let classes = classes.iter().map(|class| (*class).to_owned()).collect();
-            ClaimPlan { key, classes, obstacle: first_obstacle }
-        } else {
-            ClaimPlan { key, classes: usable, obstacle: None }
-        });
+            claims.push(ClaimPlan { key, classes, obstacle: first_obstacle });
+        }
     }
     claims
 }
@@ -186,10 +188,13 @@ fn default_faults(
         })
     };
     let mut classes = vec![class_name::PARTITION];
-    if !is_usable(&class_name::PARTITION) {
+    // What only this machine lacks must not make the test easier.
+    if let Err(UnusableClass::Ineffective(_) | UnusableClass::NotSurvived(_)) =
+        applicable(&faults::Partition)
+    {
         classes = [class_name::KILL, class_name::PAUSE].into_iter().filter(is_usable).collect();
     }
-    if classes.is_empty() {
+    if !classes.iter().any(is_usable) {
         // The refusal says why a partition does not fit.
         return named_faults(class_name::PARTITION, applicable);
     }
@@ -341,7 +346,7 @@ mod tests {
             ("", "", "partition"),
             ("nodes = 1", "", "kill pause"),
             ("powers = ['pause']", "", "pause"),
-            ("durable = true\npowers = ['cut', 'kill']", "", "kill partition"),
+            ("durable = true\npowers = ['cut', 'kill']", "", "partition"),
             ("durable = true\ndoes_not_survive = ['power-loss']", "", "kill partition"),
             ("durable = true", "-- durable=false", "partition"),
             ("survives_damage = true", "", "bit-flip partition truncate"),

@@ -29,6 +29,7 @@ macro_rules! damage_class {
                     about: $about,
                     reproduction_step: $step,
                     wants_new_files: matches!($damage, Damage::FlippedBit),
+                    fewest_nodes: (2, "a single node has no peer to repair it"),
                     claim: Some(Claim::Damage),
                     heal_time: Duration::from_millis(1500),
                     takes_down: true,

@@ -2,7 +2,7 @@
 //!
 //! After the planned time, the checks say which doubts the files of the run still leave. Each doubt gets a few turns: a
 //! further round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
-//! A run that can no longer be valid gets no turn.
+//! A run that has failed gets no turn.
 
 use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
@@ -87,7 +87,7 @@ async fn extend_work(run: &RunContext<'_>) {
         });
         let Some((turn, why)) = helpful.min_by_key(|(turn, _)| times(turn)) else { return };
 
-        if (is_nemesis_resting || !is_announced) && !can_be_valid(run).await {
+        if (is_nemesis_resting || !is_announced) && has_failed(run).await {
             return;
         }
         if !is_announced {
@@ -125,15 +125,11 @@ fn announce_extension(run: &RunContext<'_>, why: &str) {
     run.emit(Event::Warning(format!("{why} so far, so the run goes on for at most {most}")));
 }
 
-/// Returns whether the run can test all its claims, and has not failed so far.
-async fn can_be_valid(run: &RunContext<'_>) -> bool {
-    if run.plan.claims.iter().any(|claim| claim.obstacle.is_some()) {
-        return false;
-    }
+async fn has_failed(run: &RunContext<'_>) -> bool {
     let folder = run.folder.clone();
     let own = run.plan.own_workload;
     let clock = run.worker_context.recorder.clock();
-    !clock.spawn_blocking(move || shortfall::has_failed(&folder, own)).await.unwrap_or_default()
+    clock.spawn_blocking(move || shortfall::has_failed(&folder, own)).await.unwrap_or_default()
 }
 
 async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Doubt> {

@@ -88,8 +88,8 @@ fn a_run_of_all_goes_on_until_every_class_is_tested_unless_its_time_is_fixed() {
     assert_eq!(extended.published("coverage")["classes"]["tested"], counts["available"]);
 }
 
-/// The simulated nodes have no disks, so these files allow only kills.
-const DURABLE_PROCESSES: &str = "durable = true\npowers = ['cut', 'kill', 'pause']";
+/// The simulated nodes have no disks, so this file claims only that its data outlives kills.
+const DURABLE_PROCESSES: &str = "durable = true\ndoes_not_survive = ['power-loss']";
 
 #[test]
 fn the_default_faults_test_the_claim_durable() {
@@ -105,7 +105,7 @@ fn the_default_faults_test_the_claim_durable() {
 #[test]
 fn a_claim_that_the_run_cannot_test_is_a_doubt() {
     for (keys, flags, why) in [
-        ("durable = true\npowers = ['cut']", "", "the file allows no crash"),
+        ("durable = true\npowers = ['cut', 'kill']", "", "a kill keeps unsynced data"),
         ("durable = true\npowers = ['pause']", "--faults all", "`all` names no class"),
         (DURABLE_PROCESSES, "--consistency pram", "the model allows lost writes"),
     ] {

@@ -6,7 +6,7 @@ use crate::verdicts::checks::progress;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::evidence::injection::injections;
-use crate::verdicts::{Doubt, Verdict};
+use crate::verdicts::{CheckName, Doubt, Verdict};
 use history::Nanos;
 use records::plan::OwnWorkload;
 use records::{Observation, Observed, RunFolder};
@@ -18,8 +18,10 @@ const SEARCH_LIMIT: Duration = Duration::from_secs(2);
 /// Returns whether the records so far prove a failure.
 pub fn has_failed(folder: &RunFolder, own_workload: OwnWorkload) -> bool {
     let options = CheckOptions { budget: SEARCH_LIMIT, ..CheckOptions::default() };
-    judge_folder_of(folder, own_workload, &options)
-        .is_ok_and(|output| output.document.verdict == Verdict::Invalid)
+    let Ok(output) = judge_folder_of(folder, own_workload, &options) else { return false };
+    // A key that is stuck now may free itself. The run itself watches for a missed limit of recovery.
+    let mut checks = output.document.checks.iter().filter(|check| !check.is(CheckName::Recovery));
+    checks.any(|check| check.verdict() == Verdict::Invalid)
 }
 
 /// Returns the doubts that a further turn of the run may clear. Empty if it has tested enough.

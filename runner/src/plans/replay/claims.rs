@@ -2,6 +2,7 @@
 
 use crate::plans::Plan;
 use faults::Schedule;
+use records::plan::ClaimPlan;
 use records::values::exit::Failure;
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ impl Plan {
     pub fn remove_classes(&mut self, classes: &[String]) {
         let record = &mut self.record;
         record.faults.retain(|class| !classes.contains(class));
-        record.claims.retain(|claim| !claim.classes.iter().any(|class| classes.contains(class)));
+        classes.iter().for_each(|class| ClaimPlan::leave_out(&mut record.claims, class));
         record.intensities.retain(|class, _| !classes.contains(class));
 
         let of_rounds =

@@ -13,12 +13,26 @@ const NAME_CLASSES: &str = "to pass without testing this claim, name the classes
 pub(super) fn judge(check: &mut Check, conditions: &Conditions<'_>, plan: &PlanRecord) {
     for claim in &plan.claims {
         let subject = Subject::claim(&claim.key);
+        let text = |why: &str| format!("`{}` was not tested: {why}", claim.key);
         let has_tested = |class: &String| check.tested.contains(&Subject::Fault(class.clone()));
+        let is_dropped = |class: &String| !conditions.facts.requested.contains(class);
 
         if let Some(why) = claim.why_untestable() {
             check.add_doubt(Doubt::untested(subject, why, NAME_CLASSES));
-        } else if claim.key == ClaimPlan::DURABLE && !plan.has_only_programs() {
-            judge_durable(check, conditions, claim);
+        } else if claim.key == ClaimPlan::DURABLE {
+            let class = claim.classes.first().cloned();
+            let why = text(outages::why_untested(conditions));
+            if is_durable_tested(conditions, claim, plan) {
+                check.tested.insert(subject);
+            } else if conditions.properties.shows_lost_writes || plan.has_only_programs() {
+                let doubt = Doubt::untested(subject, why, Doubt::MORE_TIME);
+                check.add_doubt(doubt.with_turn(Turn::Round(class)));
+            } else {
+                check.add_doubt(Doubt::untested(subject, why, NAME_CLASSES));
+            }
+        } else if claim.classes.iter().any(is_dropped) {
+            let why = text("the nodes sent each other nothing");
+            check.add_doubt(Doubt::untested(subject, why, NAME_CLASSES));
         } else if claim.classes.iter().all(has_tested) {
             // Otherwise the untested class has a doubt of its own.
             check.tested.insert(subject);
@@ -26,24 +40,14 @@ pub(super) fn judge(check: &mut Check, conditions: &Conditions<'_>, plan: &PlanR
     }
 }
 
-fn judge_durable(check: &mut Check, conditions: &Conditions<'_>, claim: &ClaimPlan) {
-    let subject = Subject::claim(&claim.key);
-    let class = claim.classes.first().cloned();
-    let needs_power_loss = class.as_deref() == Some(class_name::POWER_LOSS);
-    let is_tested = match outages::tested_durability(conditions) {
-        Durability::PowerLoss => true,
-        Durability::Crash => !needs_power_loss,
-        Durability::Untested => false,
-    };
-    if is_tested {
-        check.tested.insert(subject);
-        return;
+fn is_durable_tested(conditions: &Conditions<'_>, claim: &ClaimPlan, plan: &PlanRecord) -> bool {
+    // Only the user's programs know what they have written and read.
+    if plan.has_only_programs() {
+        return conditions.outages().any(|outage| claim.classes.contains(&outage.fault));
     }
-
-    let text = format!("`{}` was not tested: {}", claim.key, outages::why_untested(conditions));
-    check.add_doubt(if conditions.properties.shows_lost_writes {
-        Doubt::untested(subject, text, Doubt::MORE_TIME).with_turn(Turn::Round(class))
-    } else {
-        Doubt::untested(subject, text, NAME_CLASSES)
-    });
+    match outages::tested_durability(conditions) {
+        Durability::PowerLoss => true,
+        Durability::Crash => claim.classes == [class_name::KILL],
+        Durability::Untested => false,
+    }
 }

@@ -45,10 +45,8 @@ pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord, rec
         return;
     }
 
-    if !plan.serves_during_faults() {
-        return;
-    }
-    let Some(longest) = partitions(facts).map(length).max() else { return };
+    let survived = partitions(facts).filter(|fault| plan.serves_during_fault_of(&fault.nodes));
+    let Some(longest) = survived.map(length).max() else { return };
     let failover_time = plan.pacing.failover.or(median);
     let has_failovers =
         failover_time.is_some() || (plan.pacing.scales_rounds && !changes.is_empty());

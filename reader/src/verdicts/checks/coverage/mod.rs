@@ -33,7 +33,6 @@ use crate::verdicts::{
 use faults::class_name;
 use history::{Nanos, NodeId};
 use records::event::Phase;
-use records::plan::PlanRecord;
 use records::recovery::{WaitRecord, time_between};
 use records::values::text::thousands;
 use records::{Counters, Observed};
@@ -59,11 +58,12 @@ fn coverage_of(conditions: &Conditions<'_>, causes: Vec<Doubt>, is_halted: bool)
 
     let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     // A single node serves nothing while it is down, and a cluster nothing while a majority is.
-    let could_serve =
-        effective.any(|fault| conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes));
-    let must_serve =
-        facts.nodes != 1 && conditions.plan.is_none_or(PlanRecord::serves_during_faults);
-    if could_serve && must_serve && coverage.ok_during_faults == 0 {
+    let must_serve = effective.any(|fault| {
+        let is_claimed =
+            conditions.plan.is_none_or(|plan| plan.serves_during_fault_of(&fault.nodes));
+        is_claimed && conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes)
+    });
+    if must_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
         let doubt = Doubt::untested(
             Subject::Work,
             "no operation succeeded during a fault",

@@ -84,7 +84,8 @@ pub(crate) fn workload(
     };
 
     if lacks_evidence && let Some(doubt) = check.doubts.first_mut() {
-        *doubt = Doubt::untested(Subject::Work, &doubt.text, NO_ANSWERS);
+        let remedy = if doubt.remedy.is_empty() { NO_ANSWERS } else { &doubt.remedy };
+        *doubt = Doubt::untested(Subject::Work, &doubt.text, remedy);
     }
 
     let mut check = models::add(check, workload, facts, options, has_lost_write);

@@ -122,11 +122,10 @@ impl Claims {
 /// Returns the claims of `file` that need faults of their own, each with the classes that test it.
 pub(super) fn stated(file: &Description) -> Vec<(&'static str, Vec<&'static str>)> {
     let claims = &file.claims;
-    let forbids_disk = claims.lists_capabilities && !file.capabilities.contains(&Capability::Disk);
-    let forbids_power_loss =
-        forbids_disk || file.does_not_survive.iter().any(|class| class == class_name::POWER_LOSS);
-    // A file that forbids power losses claims only that its data outlives its processes.
-    let outage = if forbids_power_loss { class_name::KILL } else { class_name::POWER_LOSS };
+    let excludes_power_loss =
+        file.does_not_survive.iter().any(|class| class == class_name::POWER_LOSS);
+    // Such a file claims only that its data outlives its processes.
+    let outage = if excludes_power_loss { class_name::KILL } else { class_name::POWER_LOSS };
     let has_wipe = file.own_faults.iter().any(|fault| fault.class.class().name == OwnClass::WIPE);
 
     let all = [
