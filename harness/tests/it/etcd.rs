@@ -154,7 +154,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
 }
 
 #[test]
-fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
+fn a_member_that_ends_by_itself_is_found_and_a_newer_version_has_no_warning() {
     if !has_program("etcd") {
         return;
     }
@@ -190,11 +190,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     assert!(place.read("results/latest/nodes/n2/log").contains(last), "the end of its log: {exit}");
 
     assert_eq!(plan["version"], "9.8.7");
-    let warning = plan["warning"].as_str().unwrap();
-    assert!(warning.starts_with("etcd 9.8.7 is not a version whose errors were reviewed"));
-    assert!(left.stderr.contains(warning), "{}", left.stderr);
-    let told = find_check(&verdict, "linearizable")["warnings"].as_array().unwrap();
-    assert!(told.contains(&plan["warning"]), "{verdict:#}");
+    assert_eq!(plan["warning"], Value::Null);
 }
 
 #[test]

@@ -194,8 +194,7 @@ impl System for Etcd {
     fn check_prerequisites(&self) -> Result<Installation, Failure> {
         let version = self.version.get_or_init(|| version::read_version(self.path())).clone()?;
         refuse_settings(std::env::vars_os().map(|(name, _)| name))?;
-        let warning = version::warning(&version);
-        Ok(Installation::new(Some(version), warning))
+        Ok(Installation::new(Some(version), None))
     }
 
     fn check(&self, setting: Setting) -> Result<(), Failure> {
@@ -219,7 +218,7 @@ fn clients() -> ClientProfile {
 }
 
 fn profile(program: &Path) -> Profile {
-    let about = "unmodified etcd (3.4, 3.5, 3.6), each member in a network namespace of its own where that is allowed; `--bin` names its program";
+    let about = "unmodified etcd (3.4 or later), each member in a network namespace of its own where that is allowed; `--bin` names its program";
     let mut faults = FaultProfile::default();
     faults.capabilities = vec![
         Capability::Cut,

@@ -15,8 +15,6 @@ use systems::call;
 const LIMIT: Duration = Duration::from_secs(5);
 /// The prefix of the line that contains the version.
 const VERSION_PREFIX: &str = "etcd Version: ";
-/// The release series whose errors were classified from their source code (see `answer`).
-const CLASSIFIED_VERSIONS: [&str; 3] = ["3.4.", "3.5.", "3.6."];
 
 /// Asks `program` for its version.
 ///
@@ -57,17 +55,6 @@ fn parse(text: &str) -> Option<&str> {
     (begins && version.len() <= 40).then_some(version)
 }
 
-/// Returns a warning if the errors of this version have not been classified.
-pub(super) fn warning(version: &str) -> Option<String> {
-    if CLASSIFIED_VERSIONS.iter().any(|known| version.starts_with(known)) {
-        return None;
-    }
-    let read = CLASSIFIED_VERSIONS.map(|known| known.trim_end_matches('.')).join(", ");
-    Some(format!(
-        "etcd {version} is not a version whose errors were reviewed ({read}): its errors may prove less than the harness assumes"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,17 +81,6 @@ mod tests {
         assert_eq!(parse("warning: x\netcd Version: 3.6.0-rc.1\n"), Some("3.6.0-rc.1"));
         for nothing in ["", "etcd Version: \n", "etcd Version: x", "etcdctl version: 3.4.23"] {
             assert_eq!(parse(nothing), None, "{nothing}");
-        }
-    }
-
-    #[test]
-    fn a_version_that_was_not_read_has_a_warning() {
-        for version in ["3.4.23", "3.5.0", "3.6.13"] {
-            assert_eq!(warning(version), None);
-        }
-        for version in ["3.3.27", "3.7.0", "3.40.1", "4.0.0"] {
-            let text = warning(version).unwrap();
-            assert!(text.starts_with(&format!("etcd {version} is not a version")), "{text}");
         }
     }
 
