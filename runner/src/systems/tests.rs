@@ -551,3 +551,15 @@ fn a_plan_records_the_images_and_notices_a_new_one() {
     plan.check().unwrap();
     assert_has(&plan.record.warning.unwrap(), "the image `store:1`");
 }
+
+#[test]
+fn compose_decides_on_a_file_that_our_parser_refuses() {
+    // Only later versions of Compose accept a dot in an anchor.
+    let services = "services: {a: {image: store, umask: '0027'}}\n";
+    let file = format!("x-unused: &a.b {{c: d}}\n{services}{OWN_CLIENT}");
+    let machine = Machine::new(&file).with("config", &format!("{services}{OWN_CLIENT}"));
+    assert!(machine.open("compose.yaml", "").is_ok());
+
+    // Compose 1 does not print `x-harness`, which must not be dropped silently.
+    assert_has(&machine.with("config", services).refusal(""), "line 1");
+}

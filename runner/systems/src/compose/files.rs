@@ -1,6 +1,8 @@
 //! Which files make up the project, and what the words after `--` add to them.
 
 use super::keys::{EXTENSION, Keys};
+use super::programs::{self, Programs};
+use super::resolved;
 use super::yaml::{self, Document};
 use records::values::exit::Failure;
 use records::values::secrets::Secret;
@@ -70,7 +72,7 @@ impl Inputs {
     /// Reads `file`, which is a compose file or a system file that names some, and the further files that the `words`
     /// after `--` name. The harness's keys come from the system file, or else from the last `x-harness`. The words
     /// override the keys `nodes` and `keep_data`.
-    pub(super) fn read(file: &str, words: &[String]) -> Result<Self, Failure> {
+    pub(super) fn read(programs: &Programs, file: &str, words: &[String]) -> Result<Self, Failure> {
         let keys = own_keys(file);
         let is_system_file = keys.is_some();
         let folder = Path::new(file).parent().unwrap_or(Path::new(""));
@@ -84,7 +86,7 @@ impl Inputs {
         if let [only] = &paths[..] {
             paths.extend(override_of(only));
         }
-        inputs.read_compose_files(paths, is_system_file)?;
+        inputs.read_compose_files(programs, paths, is_system_file)?;
         let nodes = inputs.keys.take_names("nodes").map_err(|why| inputs.wrong(&why))?;
         let file_keeps_data =
             inputs.keys.take_flag("keep_data").map_err(|why| inputs.wrong(&why))?;
@@ -97,24 +99,47 @@ impl Inputs {
     /// Parses and hashes the compose files. Without a system file, takes the harness's keys from the last `x-harness`.
     fn read_compose_files(
         &mut self,
+        programs: &Programs,
         paths: Vec<PathBuf>,
         has_system_file: bool,
     ) -> Result<(), Failure> {
+        self.files = paths.iter().map(|path| (path.clone(), Document::default())).collect();
         let mut hash = Sha256::new();
-        for path in paths {
-            let text = read_settings(&path).map_err(|why| unusable(&path, &why))?;
+        for (position, path) in paths.iter().enumerate() {
+            let text = read_settings(path).map_err(|why| unusable(path, &why))?;
             hash.update(&text);
             // Compose reads `$$` as a dollar sign.
-            let file =
-                yaml::parse(&text.replace("$$", "$")).map_err(|why| unusable(&path, &why))?;
+            let file = match yaml::parse(&text.replace("$$", "$")) {
+                Ok(file) => file,
+                Err(why) => {
+                    let file = self.read_through_compose(programs)?;
+                    let has_keys = text.lines().any(|line| line.starts_with(EXTENSION));
+                    if has_keys && !has_system_file && file.value.get(EXTENSION).is_none() {
+                        let why = format!("{why}, and this Compose does not print `{EXTENSION}`");
+                        return Err(unusable(path, &why));
+                    }
+                    file
+                }
+            };
             if !has_system_file && file.value.get(EXTENSION).is_some() {
-                self.keys = Keys::from_extension(&file).map_err(|why| unusable(&path, &why))?;
-                self.keys_file.clone_from(&path);
+                self.keys = Keys::from_extension(&file).map_err(|why| unusable(path, &why))?;
+                self.keys_file.clone_from(path);
             }
-            self.files.push((path, file));
+            self.files[position].1 = file;
         }
         self.hash = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
         Ok(())
+    }
+
+    /// Lets Compose decide on a file that our parser cannot read. Returns the keys that must come from such a file.
+    fn read_through_compose(&self, programs: &Programs) -> Result<Document, Failure> {
+        let (printed, _) = programs::resolve(&programs.find_compose(self.arguments()))?;
+        let resolved = resolved::parse(&printed)?;
+        // The resolved services would not show which of their variables come from an `env_file`, and so are secrets.
+        let keys = yaml::entries(&resolved)
+            .filter(|(key, _)| [EXTENSION, "version"].contains(&key.as_str()));
+        let value = keys.map(|(key, value)| (key.clone(), value.clone())).collect();
+        Ok(Document { value, ..Document::default() })
     }
 
     /// Returns whether a file mounts something at `target` of a service, and writes a slash after that path.

@@ -9,7 +9,7 @@
 //! | `files`, `keys` | what the user has said: files, words after `--`, and the keys of a system file |
 //! | `programs`, `engine` | the calls of Compose and Docker |
 //! | `yaml`, `resolved`, `provisions` | reading their answers |
-//! | `support` | what a run does with each key of a service |
+//! | `support` | the keys of a service that a run refuses |
 //! | `nodes`, `kinds`, `data` | which services are nodes, of which kind, and where their data lies |
 //! | `secrets` | which values must not appear in a run folder |
 //! | `server` | how a built-in system recognises its servers |
@@ -71,7 +71,7 @@ pub fn create_with(
         return Err(Failure::usage("`--bin`: the compose file says what its containers run"));
     }
 
-    let inputs = Inputs::read(&selection.name, &selection.arguments)?;
+    let inputs = Inputs::read(programs, &selection.name, &selection.arguments)?;
     let (engine, resolved) = std::thread::scope(|scope| {
         let resolved = scope.spawn(|| resolve(programs, &inputs));
         (engine::check(programs), resolved.join().expect("errors are returned"))
@@ -153,7 +153,7 @@ pub struct Outline {
 /// no engine, and fetches no image. Whatever cannot be guessed is left empty.
 pub fn outline(file: &str, catalog: Catalog) -> Result<Outline, Failure> {
     let programs = Programs::default();
-    let inputs = Inputs::read(file, &[])?;
+    let inputs = Inputs::read(&programs, file, &[])?;
     let (mut project, resolved) = resolve(&programs, &inputs)?;
     // Without an engine, the outline does without what the images say.
     let images = engine::check(&programs).map(|_| engine::inspect(&programs, &project));

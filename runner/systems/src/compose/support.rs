@@ -1,4 +1,4 @@
-//! What a run does with each key of a service. A key that is not listed here is refused, so none is dropped silently.
+//! The keys of a service that a run refuses. Compose validates and applies all others, also those of later versions.
 
 use super::Project;
 use super::resolved::refusal;
@@ -6,62 +6,27 @@ use super::yaml::{entries, items, text};
 use records::values::exit::Failure;
 use serde_json::Value;
 
-/// What a run does with a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Support {
-    /// Compose applies it when it reads the file or creates the container.
-    Compose,
-    /// The harness applies it, alone or together with Compose.
-    Harness,
-    /// It has no effect in a run, and no server can tell.
-    Harmless,
-    /// The run is refused, for this reason.
-    Refused(&'static str),
-}
-
-/// The keys of a service in the Compose specification. `docs/test/platforms.md` has the same rows.
-const SERVICE_KEYS: [(Support, &str); 7] = [
-    (
-        Support::Compose,
-        "annotations blkio_config build cap_add cap_drop cgroup cgroup_parent command cpu_count cpu_percent cpu_period \
-         cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset credential_spec deploy device_cgroup_rules \
-         devices dns dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts gpus \
-         group_add healthcheck hostname image init ipc isolation label_file labels links mac_address mem_limit \
-         mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj pid pids_limit platform \
-         privileged profiles read_only runtime scale security_opt shm_size stdin_open storage_opt sysctls tmpfs tty \
-         ulimits user userns_mode uts volumes_from working_dir",
-    ),
-    (
-        Support::Harness,
-        "configs container_name depends_on network_mode networks post_start pre_start pre_stop pull_policy restart \
-         secrets volumes",
-    ),
-    (
-        Support::Harmless,
-        "attach develop logging ports pull_refresh_after stop_grace_period stop_signal",
-    ),
-    (Support::Refused("containers outside the project cannot be reached"), "external_links"),
-    (Support::Refused("the model runner cannot be reached"), "models"),
-    (Support::Refused("a provider runs its service outside the test's network"), "provider"),
-    (Support::Refused("the engine's socket leads out of the test's network"), "use_api_socket"),
+/// The keys that lead out of the test's network, each with the reason.
+const REFUSED_KEYS: [(&str, &str); 4] = [
+    ("external_links", "containers outside the project cannot be reached"),
+    ("models", "the model runner cannot be reached"),
+    ("provider", "a provider runs its service outside the test's network"),
+    ("use_api_socket", "the engine's socket leads out of the test's network"),
 ];
 
 const HOOK_KEYS: &str = "command environment privileged user working_dir";
-/// The known keys in the entries of those keys that the harness applies by itself.
-const ENTRY_KEYS: [(&str, &str); 7] = [
+/// The keys that the harness applies in place of Compose, with what it implements of their entries. Anything else in
+/// such an entry would be dropped silently.
+const APPLIED_ENTRY_KEYS: [(&str, &str); 6] = [
     ("configs", "gid mode source target uid"),
     ("secrets", "gid mode source target uid"),
     ("depends_on", "condition required restart"),
-    (
-        "networks",
-        "aliases driver_opts gw_priority interface_name ipv4_address mac_address priority",
-    ),
     ("post_start", HOOK_KEYS),
     ("pre_stop", HOOK_KEYS),
     ("pre_start", "command environment image per_replica privileged user working_dir"),
 ];
-/// The keys of a network's entry that a replica loses when it is connected with its own address.
-const LOST_BY_REPLICAS: &str = "driver_opts gw_priority interface_name mac_address";
+/// The keys of a network's entry that a replica keeps when the harness connects it with its own address.
+const KEPT_BY_REPLICAS: &str = "aliases ipv4_address priority";
 
 fn is_among(key: &str, keys: &str) -> bool {
     keys.split_whitespace().any(|listed| listed == key)
@@ -96,10 +61,8 @@ pub(super) fn check(
 /// Checks one key of a service with this many `replicas`. Returns the first part of it that a run cannot honour, such
 /// as `networks.ipv6_address`, with the reason.
 fn obstacle(key: &str, value: &Value, replicas: u16) -> Option<(String, &'static str)> {
-    match SERVICE_KEYS.iter().find(|(_, keys)| is_among(key, keys)) {
-        None => return Some((key.to_owned(), "the harness does not know this key")),
-        Some((Support::Refused(why), _)) => return Some((key.to_owned(), why)),
-        Some(_) => {}
+    if let Some((_, why)) = REFUSED_KEYS.iter().find(|(refused, _)| *refused == key) {
+        return Some((key.to_owned(), why));
     }
     if matches!(key, "pid" | "ipc")
         && let Some(mode) = text(value)
@@ -108,23 +71,26 @@ fn obstacle(key: &str, value: &Value, replicas: u16) -> Option<(String, &'static
         return Some((format!("{key}: {mode}"), "that container is no part of the run"));
     }
     // Some keys hold a list or a mapping of entries, whose own keys are checked too.
-    let (_, known_keys) = ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
     let all_entries = items(value).chain(entries(value).map(|(_, entry)| entry));
     for (entry_key, _) in all_entries.flat_map(stated) {
-        if let Some(why) = why_unsupported(entry_key, known_keys, replicas) {
+        if let Some(why) = why_unsupported(key, entry_key, replicas) {
             return Some((format!("{key}.{entry_key}"), why));
         }
     }
     None
 }
 
-/// Returns why a run cannot honour a key within an entry, or `None` if it can.
-fn why_unsupported(entry_key: &str, known_keys: &str, replicas: u16) -> Option<&'static str> {
+/// Returns why a run cannot honour `entry_key` in an entry of `key`, or `None` if it can.
+fn why_unsupported(key: &str, entry_key: &str, replicas: u16) -> Option<&'static str> {
+    if key != "networks" {
+        let (_, applied) = APPLIED_ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
+        let why = "the harness applies this entry in place of Compose, and lacks this key";
+        return (!is_among(entry_key, applied)).then_some(why);
+    }
     match entry_key {
         "ipv6_address" => Some("IPv6 is not carried"),
         "link_local_ips" => Some("only one address of a container is carried in each network"),
-        _ if !is_among(entry_key, known_keys) => Some("the harness does not know this key"),
-        _ if replicas > 1 && is_among(entry_key, LOST_BY_REPLICAS) => {
+        _ if replicas > 1 && !is_among(entry_key, KEPT_BY_REPLICAS) => {
             Some("the harness cannot apply it to replicas")
         }
         _ => None,
@@ -137,40 +103,15 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn every_key_of_the_specification_is_in_one_row_here_and_in_the_manual() {
-        let specified = include_str!("../../testdata/service-keys.txt").lines().skip(1);
-        let mut listed =
-            Vec::from_iter(SERVICE_KEYS.iter().flat_map(|row| row.1.split_whitespace()));
-        listed.sort_unstable();
-        assert_eq!(listed, Vec::from_iter(specified));
-        let manual = include_str!("../../../../docs/test/platforms.md");
-        for (support, keys) in SERVICE_KEYS {
-            let label = match support {
-                Support::Compose => "| applied by Compose |",
-                Support::Harness => "| applied by the harness |",
-                Support::Harmless => "| without effect |",
-                Support::Refused(_) => "| refused |",
-            };
-            for key in keys.split_whitespace() {
-                let has_key =
-                    |row: &str| row.starts_with(label) && row.contains(&format!("`{key}`"));
-                assert!(manual.lines().any(has_key), "`{key}` is not in a row {label}");
-                let is_refused = obstacle(key, &json!("x"), 1).is_some();
-                assert_eq!(is_refused, matches!(support, Support::Refused(_)), "{key}");
-            }
-        }
-    }
-
-    #[test]
-    fn an_unknown_key_and_an_impossible_value_are_named() {
+    fn only_what_a_run_cannot_honour_is_refused() {
         let refused = |keys: Value, replicas| {
             let failure = check(&Project::default(), "a", &keys, replicas).err();
             failure.map(|failure| failure.message.split('`').nth(3).unwrap().to_owned())
         };
         let named = json!({"networks": {"n": {"interface_name": "db0"}}});
         for (keys, wanted) in [
-            // Unknown keys, at any depth.
-            (json!({"post_stop": [{}]}), "post_stop"),
+            (json!({"external_links": ["a"]}), "external_links"),
+            // The harness runs hooks by itself.
             (json!({"post_start": [{"command": "a", "retries": 2}]}), "post_start.retries"),
             (json!({"networks": {"n": {"ipv6_address": "fd00::2"}}}), "networks.ipv6_address"),
             // Values that a run cannot provide.
@@ -179,6 +120,8 @@ mod tests {
         ] {
             assert_eq!(refused(keys, 2).as_deref(), Some(wanted));
         }
+        let later = json!({"umask": "0027", "networks": {"n": {"later_key": 1}}});
+        assert_eq!(refused(later, 1), None, "Compose applies the keys that it has added");
         assert_eq!(refused(named, 1), None, "a single container may name its interface");
         assert_eq!(
             refused(json!({"x-own": 1, "use_api_socket": false, "pid": "host"}), 1),

@@ -3,7 +3,7 @@
 //! Only whole numbers, `true`, `false` and `null` are converted. All other scalars stay texts, so that a version such
 //! as `3.10` keeps its digits. Errors never quote the document, because it may hold passwords.
 
-use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput};
+use libyaml_safer::{EventData, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
@@ -11,8 +11,6 @@ use std::collections::BTreeMap;
 const MAX_DEPTH: usize = 64;
 /// How many values a document may have. Aliases can multiply them.
 const MAX_VALUES: usize = 1_000_000;
-/// The parser's anchor ID for a value without an anchor.
-const NO_ANCHOR: usize = 0;
 
 /// The first document of a text.
 #[derive(Debug, Default)]
@@ -24,14 +22,18 @@ pub(super) struct Document {
 
 /// Parses a text. The error names the line.
 pub(super) fn parse(text: &str) -> Result<Document, String> {
+    // The parser panics if a block of text ends without a line break.
+    let text = format!("{text}\n");
+    let mut parser = Parser::new();
+    parser.set_input(text.as_bytes());
     let (anchors, lines, path) = Default::default();
-    let mut reader = Reader { parser: Parser::new_from_str(text), anchors, lines, path, count: 0 };
+    let mut reader = Reader { parser, anchors, lines, path, count: 0 };
     loop {
         match reader.next()? {
-            (Event::StreamStart | Event::DocumentStart(_), _) => {}
-            (Event::StreamEnd, _) => return Ok(Document::default()),
-            (event, span) => {
-                let value = reader.value(event, span)?;
+            (EventData::StreamStart { .. } | EventData::DocumentStart { .. }, _) => {}
+            (EventData::StreamEnd, _) => return Ok(Document::default()),
+            (event, line) => {
+                let value = reader.value(event, line)?;
                 return Ok(Document { value, lines: reader.lines });
             }
         }
@@ -39,24 +41,27 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
 }
 
 struct Reader<'a> {
-    parser: Parser<'a, StrInput<'a>>,
+    parser: Parser<&'a [u8]>,
     /// Each anchored value, with the number of values in it.
-    anchors: BTreeMap<usize, (Value, usize)>,
+    anchors: BTreeMap<String, (Value, usize)>,
     lines: BTreeMap<Vec<String>, usize>,
     path: Vec<String>,
     count: usize,
 }
 
-impl<'a> Reader<'a> {
-    fn next(&mut self) -> Result<(Event<'a>, Span), String> {
-        let event = self.parser.next_event().ok_or("it ends too early")?;
-        event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))
+impl Reader<'_> {
+    /// Returns the next event, with its line.
+    fn next(&mut self) -> Result<(EventData, usize), String> {
+        let event = self.parser.parse().map_err(|error| match error.problem_mark() {
+            Some(mark) => format!("line {}: {}", mark.line + 1, error.problem()),
+            None => error.problem().to_owned(),
+        })?;
+        Ok((event.data, event.start_mark.line as usize + 1))
     }
 
     /// Reads the value that begins with `event`, and remembers it if it has an anchor.
-    fn value(&mut self, event: Event<'a>, span: Span) -> Result<Value, String> {
+    fn value(&mut self, event: EventData, line: usize) -> Result<Value, String> {
         let count_before = self.count;
-        let line = span.start.line();
         self.count += 1;
         if self.path.len() > MAX_DEPTH || self.count > MAX_VALUES {
             return Err(format!("line {line}: too many values, or too deeply nested"));
@@ -64,31 +69,38 @@ impl<'a> Reader<'a> {
 
         // Only a scalar without quotes or a tag can be something other than a string.
         let (value, anchor) = match event {
-            Event::Scalar(text, ScalarStyle::Plain, anchor, None) => (plain(&text), anchor),
-            Event::Scalar(text, _, anchor, _) => (text.into_owned().into(), anchor),
-            Event::SequenceStart(anchor, _) => (self.list()?, anchor),
-            Event::MappingStart(anchor, _) => (self.mapping()?, anchor),
-            Event::Alias(anchor) if self.anchors.contains_key(&anchor) => {
+            EventData::Scalar { value, style: ScalarStyle::Plain, tag: None, anchor, .. } => {
+                (plain(&value), anchor)
+            }
+            EventData::Scalar { value, anchor, .. } => (value.into(), anchor),
+            EventData::SequenceStart { anchor, .. } => (self.list()?, anchor),
+            EventData::MappingStart { anchor, .. } => (self.mapping()?, anchor),
+            EventData::Alias { anchor } if self.anchors.contains_key(&anchor) => {
                 let (anchored, count) = &self.anchors[&anchor];
                 // An alias counts as all the values that it copies.
                 self.count += count;
-                (anchored.clone(), NO_ANCHOR)
+                (anchored.clone(), None)
             }
             _ => return Err(format!("line {line}: expected a value")),
         };
 
-        if anchor != NO_ANCHOR {
+        if let Some(anchor) = anchor {
             self.anchors.insert(anchor, (value.clone(), self.count - count_before));
         }
         Ok(value)
     }
 
-    /// Reads the value of `key`, which stands at `at`.
-    fn member(&mut self, key: String, at: Span, next: (Event<'a>, Span)) -> Result<Value, String> {
+    /// Reads the value of `key`, which stands in the line `at`.
+    fn member(
+        &mut self,
+        key: String,
+        at: usize,
+        next: (EventData, usize),
+    ) -> Result<Value, String> {
         self.path.push(key);
-        self.lines.insert(self.path.clone(), at.start.line());
-        let (event, span) = next;
-        let value = self.value(event, span);
+        self.lines.insert(self.path.clone(), at);
+        let (event, line) = next;
+        let value = self.value(event, line);
         self.path.pop();
         value
     }
@@ -97,7 +109,7 @@ impl<'a> Reader<'a> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
-                (Event::SequenceEnd, _) => return Ok(items.into()),
+                (EventData::SequenceEnd, _) => return Ok(items.into()),
                 (event, at) => items.push(self.member(items.len().to_string(), at, (event, at))?),
             }
         }
@@ -109,9 +121,11 @@ impl<'a> Reader<'a> {
         let mut members = Map::new();
         loop {
             let (key, at) = match self.next()? {
-                (Event::MappingEnd, _) => return Ok(members.into()),
-                (event @ (Event::Scalar(..) | Event::Alias(_)), at) => (self.value(event, at)?, at),
-                (_, at) => return Err(format!("line {}: expected a key", at.start.line())),
+                (EventData::MappingEnd, _) => return Ok(members.into()),
+                (event @ (EventData::Scalar { .. } | EventData::Alias { .. }), at) => {
+                    (self.value(event, at)?, at)
+                }
+                (_, at) => return Err(format!("line {at}: expected a key")),
             };
             let key = text(&key).unwrap_or_default();
             let next = self.next()?;
@@ -177,6 +191,29 @@ mod tests {
         let Document { value, lines } = parse(text).unwrap();
         assert_eq!(value["y"], json!({"a": "007", "b": "3.10", "c": ["007", true, null]}));
         assert_eq!(lines[&["y", "c"].map(str::to_owned)[..]], 5, "`c` stands on the fifth line");
+    }
+
+    #[test]
+    fn what_compose_accepts_beyond_the_standard_is_read() {
+        for (text, expected) in [
+            ("a:\n  b: [\n    \"x\",\n    \"y\"\n  ]\n", json!(["x", "y"])),
+            ("a:\n  b: [x,\n  y]\n", json!(["x", "y"])),
+            ("a:\n  b: {\n    x: 'y'\n}\n", json!({"x": "y"})),
+            ("a:\n  b: \"x\n  y\"\n", json!("x y")),
+            ("a:\n  b: 'x\ny'\n", json!("x y")),
+            ("a:\n  b: \"x\"# why\n", json!("x")),
+            ("a:\n  b: |-\n    x", json!("x")),
+        ] {
+            assert_eq!(parse(text).unwrap().value["a"]["b"], expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_is_cut_anywhere_causes_no_panic() {
+        let text = "%YAML 1.1\n---\na: &x !t%21 [\"b\\u00e9\\n\", 'c', {d: *x}] # e\nf: >+2\n   g\n? h\n: - !!str i\n";
+        for end in 0..text.len() {
+            let _ = parse(&text[..end]);
+        }
     }
 
     #[test]
