@@ -71,6 +71,16 @@ impl CodeCopy {
         Some(Path::new("/").join(path))
     }
 
+    /// Returns whether [`Self::missed_path`] can be trusted. Some volumes never update the time of access of a link.
+    pub(crate) fn notices_missed_paths(&self) -> bool {
+        let Some((path, _)) = self.placeholders().into_iter().next() else { return true };
+        let link = self.root.join(path);
+        // This follows the link, and finds nothing.
+        let _ = link.metadata();
+        let is_dated = link.symlink_metadata().is_ok_and(|about| about.atime() != 0);
+        mark(&link, PLACEHOLDER_TIME).is_ok() && is_dated
+    }
+
     /// Forgets which placeholders were followed. The search for tested files follows some, because it tries words as paths.
     pub(crate) fn reset_placeholders(&self) {
         for (path, _) in self.placeholders() {

@@ -218,7 +218,8 @@ fn a_copy_has_the_tested_files_of_the_checkout_as_they_were() {
     let has_access_times = copied.join("notes").symlink_metadata().unwrap().atime() != 0;
     assert_eq!(copy.missed_path(), has_access_times.then(|| directory.join("notes")));
     copy.reset_placeholders();
-    assert_eq!(copy.missed_path(), None);
+    assert_eq!(copy.notices_missed_paths(), has_access_times);
+    assert_eq!(copy.missed_path(), None, "neither the reset nor the trial leaves a trace");
 }
 
 #[test]

@@ -84,6 +84,9 @@ fn check_copy(run: &FailedRun, copy: &CodeCopy, version: &str) -> Result<(), Str
     if let Some(flaw) = missed_file(copy) {
         return Err(flaw);
     }
+    if !copy.notices_missed_paths() {
+        return Err("the cache's volume records no times of access, so a file that the copy lacks would go unnoticed; set `XDG_CACHE_HOME` to a folder on another volume".to_owned());
+    }
     let is_quiet = true;
     let plan = plan_in(&directory, &run.played(), is_quiet).map_err(|failure| failure.message)?;
 
