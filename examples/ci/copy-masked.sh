@@ -6,7 +6,11 @@
 set -euo pipefail
 shopt -s nullglob
 [ $# = 2 ] || { echo "usage: copy-masked.sh RESULTS COPY" >&2; exit 2; }
-mkdir -p -- "$2"
+if [ ! -d "$2" ]; then
+  mkdir -p -- "$2"
+  # `cp` keeps the modes of everything below.
+  [ ! -d "$1" ] || chmod --reference="$1" -- "$2"
+fi
 copy=$(realpath -- "$2")
 # A command that was refused has created no folder.
 [ -d "$1" ] || exit 0

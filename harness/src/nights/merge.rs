@@ -15,6 +15,7 @@ use reader::output::terminal::announce;
 use reader::verdicts::Verdict;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -267,9 +268,13 @@ fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {
     }
 }
 
-/// Copies a directory tree, using hard links where the file system allows.
+/// Copies a directory tree with its modes, using hard links where the file system allows.
 fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
+    // A folder is closed before it has content. Its owner can always fill and remove it.
+    let mode = fs::metadata(source)?.permissions().mode() & 0o777 | 0o700;
     fs::create_dir_all(target)?;
+    set_mode(&fs::File::open(target)?, mode)?;
+
     for entry in fs::read_dir(source)? {
         let entry = entry?;
         let kind = entry.file_type()?;
@@ -278,8 +283,47 @@ fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
         if kind.is_dir() {
             link_tree(&from, &to)?;
         } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {
-            io::copy(&mut fs::File::open(&from)?, &mut Confined::entry(&to).create()?)?;
+            let mut copy = Confined::entry(&to).create()?;
+            set_mode(&copy, entry.metadata()?.permissions().mode() & 0o777)?;
+            io::copy(&mut fs::File::open(&from)?, &mut copy)?;
         }
     }
     Ok(())
+}
+
+/// Sets the mode of a copy. Some file systems have no modes, which matters only if the original is closed to others.
+fn set_mode(copy: &fs::File, mode: u32) -> io::Result<()> {
+    match copy.set_permissions(fs::Permissions::from_mode(mode)) {
+        Err(_) if mode & 0o004 != 0 => Ok(()),
+        result => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_keeps_its_modes() {
+        let source = tempfile::tempdir().unwrap();
+        let modes = [("work", 0o700), ("work/db.conf", 0o600), ("log", 0o640)];
+        fs::create_dir(source.path().join("work")).unwrap();
+        for file in ["work/db.conf", "log"] {
+            fs::write(source.path().join(file), "").unwrap();
+        }
+        for (name, mode) in modes {
+            fs::set_permissions(source.path().join(name), fs::Permissions::from_mode(mode))
+                .unwrap();
+        }
+
+        // At least one of these is another file system, into which no hard link leads.
+        let parents = [std::env::temp_dir(), "/dev/shm".into(), "/var/tmp".into()];
+        for target in parents.iter().flat_map(tempfile::tempdir_in) {
+            link_tree(source.path(), target.path()).unwrap();
+            for (name, mode) in modes {
+                let copy = target.path().join(name);
+                assert_eq!(copy.metadata().unwrap().permissions().mode() & 0o777, mode, "{copy:?}");
+            }
+        }
+    }
 }

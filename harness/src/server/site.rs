@@ -10,6 +10,7 @@ use percent_encoding::percent_decode_str;
 use reader::output::report;
 use records::{RunFolder, list_runs};
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// The maximum size of a served file.
@@ -50,6 +51,11 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
 
     let has_slash = path.ends_with('/');
     let path = results.join(percent_decode_str(path).decode_utf8_lossy().trim_start_matches('/'));
+    if is_closed(&path, &results) {
+        let reason = "Other users may not read this, but they can reach this server. \
+            Open the file itself, or allow them to read it with `chmod o+rX`.";
+        return Reply::refusal(StatusCode::FORBIDDEN, reason);
+    }
     if path == results.join(series::PAGE)
         && !path.is_symlink()
         && let Ok(page) = fs::read_to_string(&path)
@@ -69,6 +75,19 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
         }
     }
     Reply::refusal(StatusCode::NOT_FOUND, "There is no such run or file; / lists the runs.")
+}
+
+/// Returns whether other users may not read a file or page, by its own mode or that of a folder below `results`.
+fn is_closed(path: &Path, results: &Path) -> bool {
+    let mut path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    if RunFolder::is_run(&path) {
+        path = RunFolder::at(&path).report();
+    }
+    let below = path.ancestors().take_while(|part| part.starts_with(results) && *part != results);
+    below.flat_map(fs::metadata).any(|about| {
+        let right_of_others = if about.is_dir() { 0o001 } else { 0o004 };
+        about.permissions().mode() & right_of_others == 0
+    })
 }
 
 /// Returns the folders of the nights in `results` and in its subfolders, such as `nights`, the oldest first.

@@ -152,13 +152,22 @@ fn the_server_shows_runs_and_nothing_else() {
     let journal = r#"{"night":1,"started":"2026-01-01T02:00:00.000Z","seed":"1","shard":{"number":1,"count":1},"programs":[],"plan":{"name":"plan","budget":null,"combinations":[]}}"#;
     place.file("results/nights/first/journal.jsonl", format!("{journal}\n"));
     place.file("results/old/shrunk.md", "1. Cut off n1");
-    for folder in ["nights/first/runs/one", "old/shrink/trial"] {
+    for folder in ["nights/first/runs/one", "old/shrink/trial", "closed"] {
         for name in FILES {
             place.file(
                 &format!("results/{folder}/{name}"),
                 place.read(&format!("results/old/{name}")),
             );
         }
+    }
+
+    place.file("results/old/capture.pcapng", "text");
+    place.file("results/old/crash-state/files", "text");
+    for (name, mode) in
+        [("old/capture.pcapng", 0o600), ("old/crash-state", 0o700), ("closed", 0o700)]
+    {
+        let path = place.directory.path().join("results").join(name);
+        std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap();
     }
 
     let mut server =
@@ -183,6 +192,10 @@ fn the_server_shows_runs_and_nothing_else() {
         ("GET /old/link", address, "404 Not Found"),
         // The data of nodes is not served.
         ("GET /old/nodes/n1/data/settings", address, "403 Forbidden"),
+        // Neither is what other users may not read, by its own mode or that of a folder.
+        ("GET /old/capture.pcapng", address, "403 Forbidden"),
+        ("GET /old/crash-state/files", address, "403 Forbidden"),
+        ("GET /closed/", address, "403 Forbidden"),
         ("DELETE /old/", address, "405 Method"),
         // A foreign host name could come from DNS rebinding.
         ("GET /", "other.test", "403 Forbidden"),
