@@ -44,6 +44,7 @@ pub use files::statement::{
     Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,
 };
 pub use files::*;
+pub use folder::ignoring::create_results;
 pub use folder::json_lines::JsonLines;
 pub use folder::line_file::{LineDamage, LineFile, ValueReader};
 pub use folder::line_reader::{Line, PIECE_BYTES, log_lines};

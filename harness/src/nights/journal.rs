@@ -13,7 +13,7 @@ use reader::verdicts::Verdict;
 use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use records::{LineFile, Record, RunFolder, point_latest};
+use records::{LineFile, Record, RunFolder, create_results, point_latest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -321,6 +321,7 @@ pub(crate) struct JournalWriter {
 impl JournalWriter {
     /// Starts the journal of a night, in its folder within `results`. It replaces one with the same name and start.
     pub(crate) fn create(results: &Path, header: NightHeader) -> Result<Self, Failure> {
+        create_results(results).map_err(unwritable(results))?;
         let name = header.folder_name();
         let journal = NightJournal::new(results.join(&name), header).with_causes(results);
         let writer = Self::start(journal)?;
@@ -335,7 +336,7 @@ impl JournalWriter {
 
     fn start(journal: NightJournal) -> Result<Self, Failure> {
         let create = || {
-            fs::create_dir_all(&journal.folder)?;
+            create_results(&journal.folder)?;
             let file = Confined::entry(&journal.path()).create()?;
             write_line(&file, &journal.header).map(|()| file)
         };

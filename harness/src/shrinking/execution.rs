@@ -15,7 +15,6 @@ use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
 use runner::plans::Subject;
-use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -122,7 +121,7 @@ impl<'a> RealTrials<'a> {
     ) -> Result<Self, Failure> {
         let folder = run.shrink_trials();
         let signals = Signals::listen()?;
-        fs::create_dir_all(&folder).map_err(|e| {
+        records::create_results(&folder).map_err(|e| {
             Failure::environment(format!("cannot create {}: {e}", folder.display()))
         })?;
         Ok(Self {

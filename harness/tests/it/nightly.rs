@@ -179,11 +179,14 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
     let output = place.read("output");
     let results =
         output.strip_prefix("results=").unwrap().strip_suffix("\nverdict=invalid\n").unwrap();
-    assert_eq!(std::fs::read_dir(results).unwrap().count(), 1);
+    let mut entries =
+        Vec::from_iter(std::fs::read_dir(results).unwrap().map(|it| it.unwrap().path()));
+    entries.sort();
+    let [ignore_file, run] = &entries[..] else { panic!("{entries:?}") };
+    assert!(ignore_file.ends_with(".gitignore"));
     assert!(place.read("summary").contains("Broken promise"));
 
-    let run = std::fs::read_dir(results).unwrap().next().unwrap().unwrap().path();
-    let run = copy_masked(&run, &folder.join("upload"));
+    let run = copy_masked(run, &folder.join("upload"));
     let left = step(&format!("--replay {} --fail-fast --results 'my runs'", run.display()));
     assert_eq!(left.code, 1, "{left:?}");
     assert_eq!(std::fs::read_dir(folder.join("my runs")).unwrap().count(), 1);
@@ -214,7 +217,11 @@ fn copy_masked(run: &Path, upload: &Path) -> PathBuf {
     let copy = upload.join(run.file_name().unwrap());
     for entry in std::fs::read_dir(run).unwrap() {
         let name = entry.unwrap().file_name();
-        assert!(copy.join(&name).exists(), "{script} does not list {}", name.display());
+        assert!(
+            name == ".gitignore" || copy.join(&name).exists(),
+            "{script} does not list {}",
+            name.display()
+        );
     }
     assert!(run.join("nodes/n1/data").exists() && !copy.join("nodes/n1/data").exists());
     copy

@@ -143,7 +143,7 @@ pub fn merge_shared(path: &Path, of_shard: &Path) -> Result<(), ResultsError> {
 /// Changes the shared file. It is replaced by a rename, so its folder carries the lock.
 fn update(path: &Path, change: impl FnOnce(&mut Shared)) -> Result<(), ResultsError> {
     let folder = Path::new(".").join(path.parent().unwrap_or(path));
-    let lock = fs::create_dir_all(&folder).and_then(|()| File::open(&folder));
+    let lock = crate::create_results(&folder).and_then(|()| File::open(&folder));
     let lock = lock.map_err(ResultsError::io("open", &folder))?;
     let start = Instant::now();
     // Without the lock, the counts of one run may be lost, which only repeats some strikes.

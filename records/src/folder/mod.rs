@@ -2,8 +2,9 @@
 //!
 //! `writing` writes whole documents, and `json_lines` the files that grow by lines during a run.
 //! `line_file` reads all files of JSON lines, with the bounded `line_reader`.
-//! `record` tells an absent file from an unreadable one.
+//! `record` tells an absent file from an unreadable one. `ignoring` keeps the folders out of git.
 
+pub(crate) mod ignoring;
 pub(crate) mod json_lines;
 pub(crate) mod line_file;
 pub(crate) mod line_reader;
@@ -12,9 +13,11 @@ pub(crate) mod writing;
 
 use crate::logs::LogFile;
 use crate::values::exit::Failure;
+use crate::values::secrets::Secrets;
 use crate::values::seed::Seed;
 use faults::disk::Confined;
 use history::NodeId;
+use ignoring::{IGNORE_FILE, create_ignored, create_results};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -80,13 +83,14 @@ impl RunFolder {
         seed: Seed,
     ) -> Result<Self, ResultsError> {
         check_latest(results)?;
-        fs::create_dir_all(results).map_err(ResultsError::io("create", results))?;
+        Secrets::keep_path_readable(results);
+        create_results(results).map_err(ResultsError::io("create", results))?;
         let name = format!("{stamp}-{workload}-{seed}");
         let mut attempt = 1;
         let root = loop {
             let suffix = if attempt == 1 { String::new() } else { format!("-{attempt}") };
             let root = results.join(format!("{name}{suffix}"));
-            match fs::create_dir(&root) {
+            match create_ignored(&root) {
                 Ok(()) => break root,
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists && attempt < SUFFIX_LIMIT => {
                     attempt += 1;
@@ -483,7 +487,8 @@ pub fn check_latest(results: &Path) -> Result<(), ResultsError> {
         Ok(target) if target.components().count() > 1 => false,
         Ok(target) => match fs::read_dir(results.join(target)) {
             Ok(entries) => {
-                let entries = Vec::from_iter(entries.flatten());
+                let mut entries = Vec::from_iter(entries.flatten());
+                entries.retain(|entry| entry.file_name() != IGNORE_FILE);
                 entries.is_empty() || entries.iter().any(is_record)
             }
             Err(error) => error.kind() != io::ErrorKind::NotADirectory,

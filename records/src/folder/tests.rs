@@ -96,3 +96,27 @@ fn only_the_masked_files_of_a_node_stay_open_to_other_users() {
         assert_eq!(mode(name), expected, "{name}");
     }
 }
+
+#[test]
+fn only_the_folders_that_the_harness_creates_ignore_themselves() {
+    let top = tempfile::tempdir().unwrap();
+    fs::create_dir(top.path().join("mine")).unwrap();
+    for results in ["mine", "build/runs", "results/nights"] {
+        RunFolder::create(&top.path().join(results), "now", "kv", Seed(7)).unwrap();
+    }
+
+    for (folder, is_ignored, why) in [
+        ("mine", false, "the user had it before"),
+        ("mine/now-kv-7", true, "a run is new in any folder"),
+        ("build/runs", true, "it was created for results"),
+        ("build", false, "it may get other files later"),
+        ("results", true, "later runs use it by default"),
+    ] {
+        let rules = fs::read_to_string(top.path().join(folder).join(".gitignore"));
+        assert_eq!(
+            rules.is_ok_and(|rules| rules.ends_with("\n*\n")),
+            is_ignored,
+            "{folder}: {why}"
+        );
+    }
+}
