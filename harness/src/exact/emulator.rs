@@ -357,7 +357,7 @@ mod tests {
     fn watch_script(script: &str, clock: Duration) -> (Ending, String) {
         let top = tempfile::tempdir().unwrap();
         let folder = RunFolder::at(top.path());
-        let secret = Secret { name: "password".to_owned(), value: "open-sesame".to_owned() };
+        let secret = Secret::new("password", "open-sesame");
         let mut console = Console::create(&folder, Secrets::new(vec![secret])).unwrap();
         let channel = Channel::create(&(), None).unwrap();
         channel.set(Word::Clock, clock.as_nanos() as u64);

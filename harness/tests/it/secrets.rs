@@ -117,3 +117,60 @@ fn no_secret_is_in_a_record_or_an_upload_of_any_kind_of_run() {
         assert!(shell(&place, "grep -rl 'masked Authorization' upload").contains("nodes/n1/log"));
     });
 }
+
+/// The secrets 1 to 12. `secrets_everywhere.toml` has the others.
+const JOB: [(&str, &str); 12] = [
+    ("GH_PAT", "ghp_Zq7sesame01Lk4Wm9"),
+    ("CI_JOB_JWT", "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJqb2Jfsesame02fQ.c2lnbmF0dXJl-_x"),
+    ("API_KEY_PROD", "sk-live-4f9sesame03b27"),
+    ("API_KEYS", "a1sesame04b2,c3sesame04d4"),
+    ("DB_PASS_TEST", "sesame05"),
+    ("SLACK_HOOK", "https://hooks.example.com/services/T01/B02/Fg6sesame06Jd2"),
+    ("SENTRY_DSN", "https://7c1sesame07e9a4@errors.example.com/42"),
+    ("AWS_SECRET_ACCESS_KEY", "wJal/K7Msesame08/bPxRfiCY"),
+    ("DOCKER_CONFIG_JSON", r#"{"auths": {"registry": {"identity": "Ym9i3sesame09Ong="}}}"#),
+    ("SIGNER", "-----BEGIN KEY-----\nMC4CAQAwsesame10BQYDK2Vw\n-----END KEY-----"),
+    ("DATABASE_URL", "postgres://ada:sesame11@db/shop"),
+    ("WALLET", "grey-wolf-sesame12-at-night"),
+];
+
+/// Runs the store of `secrets_everywhere.toml` with these variables until it crashes. Returns the id of the crash.
+fn crash_with(place: &Place, variables: &[(&str, &str)]) -> serde_json::Value {
+    place.file("store.py", include_str!("secrets_store.py"));
+    place.file("store.toml", include_str!("secrets_everywhere.toml"));
+    let run = "run --system store.toml --faults none --clients 1 --rate 100 --time 2m --fail-fast";
+    let left = Left::of(place.command(run).envs(variables.iter().copied()).output().unwrap());
+    assert_eq!(left.code, 1, "{left:?}");
+    assert!(!format!("{left:?}").contains(MARK), "{left:?}");
+    place.latest("verdict.json")["failures"][0]["id"].clone()
+}
+
+#[test]
+fn no_secret_under_a_realistic_name_is_uploaded_or_staged() {
+    let Some(place) = crate::moments::place() else { return };
+    let id = crash_with(&place, &JOB);
+
+    place.file("copy-masked.sh", include_str!("../../../examples/ci/copy-masked.sh"));
+    assert_eq!(shell(&place, "bash copy-masked.sh results upload"), "");
+    assert_eq!(shell(&place, &format!("grep -rhoa '{MARK}..' upload | sort -u")), "");
+    let log = place.read("results/latest/nodes/n1/log");
+    assert!(
+        log.contains("GH_PAT=[masked GH_PAT]") && log.contains("user app on >[masked"),
+        "{log}"
+    );
+    if crate::skip::has_program("git") {
+        assert_eq!(shell(&place, "git init -q . 2>/dev/null; git add .; git ls-files results"), "");
+    }
+
+    // These values are words of the crash, of the history and of the report.
+    let words =
+        [("A", "fatal:"), ("B", "requirepass"), ("C", "read"), ("D", "1"), ("E", "SIGABRT")];
+    assert_eq!(crash_with(&place, &words), id, "the environment does not change an id");
+    for file in ["history.jsonl", "setup.log"] {
+        let text = place.read(&format!("results/latest/{file}"));
+        assert!(
+            words.iter().all(|(name, _)| !text.contains(&format!("[masked {name}]"))),
+            "{file}"
+        );
+    }
+}

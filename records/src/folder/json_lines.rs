@@ -63,9 +63,11 @@ impl JsonLines {
         if self.secrets.is_empty() {
             return serde_json::to_vec(value);
         }
-        let mut record = serde_json::to_value(value)?;
-        self.secrets.mask_record(&mut record);
-        serde_json::to_vec(&record)
+        let record = serde_json::to_value(value)?;
+        let mut masked = record.clone();
+        self.secrets.mask_record(&mut masked);
+        // A `Value` sorts its fields, and the environment should not change a line without secrets.
+        if masked == record { serde_json::to_vec(value) } else { serde_json::to_vec(&masked) }
     }
 
     /// Returns the first write error, if any. Lines after it are missing.

@@ -64,6 +64,8 @@ pub fn catalog() -> Catalog {
 
 /// Creates the selected system. This reads its file, and calls Docker for a compose file.
 pub fn load(selection: &Selection, client: ClientKind) -> Result<SharedSystem, Failure> {
+    Secrets::keep_path_readable(selection.name.as_ref());
+    selection.program.iter().for_each(|program| Secrets::keep_path_readable(program));
     arguments::find(&selection.arguments).make_known();
     let mut finder = Finder::new(&[]);
     let mut words = selection.arguments.clone();

@@ -134,7 +134,7 @@ mod tests {
     use records::values::secrets::Secret;
 
     fn parse(line: &[u8]) -> Result<Line, String> {
-        let token = Secret { name: "TOKEN".to_owned(), value: "k7-Qx91-canary".to_owned() };
+        let token = Secret::new("TOKEN", "k7-Qx91-canary");
         super::parse(line, &Secrets::new(vec![token]))
     }
 

@@ -3,7 +3,7 @@
 use super::Entry;
 use super::needs::Needs;
 use crate::exact::record::digest;
-use records::values::secrets::masked;
+use records::values::secrets::Secrets;
 use runner::plans::Plan;
 use runner::systems::OWN_PROGRAM;
 use std::collections::BTreeSet;
@@ -46,7 +46,9 @@ impl TestedFiles {
     /// Returns a hash of the files, and of the variables that the system file mentions.
     pub(crate) fn version(&mut self) -> String {
         let values = self.needs.inherited.iter().map(|name| (name, std::env::var(name).ok()));
-        let variables = masked(&format!("{:?}", Vec::from_iter(values)));
+        let mut variables = format!("{:?}", Vec::from_iter(values));
+        // A new password is no new version, but any other variable may change what the code does.
+        Secrets::known().stated().mask(&mut variables);
         self.hash(|_| true, &variables)
     }
 

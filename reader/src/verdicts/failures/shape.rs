@@ -18,7 +18,9 @@ const KEYS: [&str; 4] = [
 ];
 /// What looks like data, but tells errors apart: a mangled function, and the number of an error.
 const CODES: &str = r"_Z\w+|\b(?i:errno|code|status|signal|os error)[ =:]{1,2}[0-9]{1,3}\b";
-const OTHER_DATA: [&str; 7] = [
+const OTHER_DATA: [&str; 8] = [
+    // Which values are masked depends on the environment of the run.
+    r"\[masked [^\]]*\]",
     r"\b(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun|AM|PM)\b",
     // These are the folders of an absolute path, and those of a long relative one.
     r#"\B\.{0,2}/[^\s"'`]*/|[\w.-]+/(?:[\w.@-]+/)+"#,
@@ -112,6 +114,7 @@ mod tests {
             ("10.0.0.1:80 sent 0x7f3a", "[::1]:9000 sent 0xdead", "addresses"),
             ("no lease for key alpha", "no lease for key user:42", "keys"),
             ("key \"alpha\" expired", "key \"omega\" expired", "quoted keys"),
+            ("bad build 3c89a1c3", "bad build [masked BUILD]", "masks"),
             ("voters [1, 2]", "voters [1, 2, 3]", "the length of a list"),
         ] {
             assert_eq!(shape(one), shape(other), "{why}");

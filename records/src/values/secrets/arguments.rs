@@ -4,7 +4,7 @@
 //! environment variable from which a later run takes it.
 
 use super::finder::{Finder, environment};
-use super::{MARK, Secrets};
+use super::{MARK, Secret, Secrets, is_token};
 use crate::values::exit::Failure;
 use std::collections::BTreeSet;
 
@@ -36,7 +36,19 @@ fn setting<'a>(previous: &'a str, word: &'a str) -> (&'a str, &'a str) {
 
 /// Returns the secrets in these words.
 pub fn find(words: &[String]) -> Secrets {
-    Finder::of_variables(settings(words).filter(|(_, value)| !value.starts_with(MARK)))
+    let settings = settings(words).filter(|(_, value)| !value.starts_with(MARK));
+    let mut all = Finder::of_variables(settings).all().to_vec();
+    let is_new = |secret: &Secret| all.iter().all(|known| known.value != secret.value);
+    let further = Vec::from_iter(announced(words).all().iter().filter(|it| is_new(it)).cloned());
+    all.extend(further);
+    Secrets::new(all)
+}
+
+/// Returns the secrets that earlier words announce, as in `--user app on >wolf`.
+fn announced(words: &[String]) -> Secrets {
+    let mut finder = Finder::new(&[]);
+    finder.add_announced("", &words.join(" "));
+    Secrets::new(finder.finish())
 }
 
 /// Returns the words with each secret replaced by `[masked NAME]`.
@@ -45,14 +57,16 @@ pub fn find(words: &[String]) -> Secrets {
 /// the name of the setting.
 pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
     let environment = environment();
-    let inherited = Finder::of_variables(&environment);
+    let known = Secrets::known();
+    let announced = announced(words);
     let mut used_names = BTreeSet::new();
     let mut hidden = words.to_vec();
 
     for (position, (name, value)) in settings(words).enumerate() {
-        // The environment variable with the first secret that occurs in the value.
-        let source = inherited.find(value.as_bytes()).next().map(|found| &found.secret.name);
-        let is_secret = source.is_some() || has_secret(name, value);
+        let mut inherited = known.within(value);
+        inherited.retain(|secret| environment.contains_key(&secret.name));
+        let is_secret =
+            !inherited.is_empty() || !announced.within(value).is_empty() || has_secret(name, value);
         if !is_secret || value.starts_with(MARK) {
             continue;
         }
@@ -62,10 +76,8 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
         if name.is_empty() || !used_names.insert(derived_name.clone()) {
             derived_name += &(position + 1).to_string();
         }
-        let variable = match source {
-            Some(source) if environment[source] == value => source,
-            _ => &derived_name,
-        };
+        let source = inherited.iter().find(|secret| environment[&secret.name] == value);
+        let variable = source.map_or(&derived_name, |secret| &secret.name);
 
         let start = words[position].len() - value.len();
         hidden[position].replace_range(start.., &format!("{MARK}{variable}]"));
@@ -76,10 +88,13 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
 
 /// Returns whether a setting has a secret by its name, by its use in a system file, or because it repeats a token.
 fn has_secret(name: &str, value: &str) -> bool {
+    let is_repeated = |secret: &Secret| {
+        secret.name == name && secret.value == value
+            || is_token(&secret.value) && value.contains(&secret.value)
+    };
     let known = Secrets::known();
     !Finder::of_variables([(name, value)]).is_empty()
-        || known.all().iter().any(|secret| secret.name == name && secret.value == value)
-        || known.tokens().any(|token| value.contains(&token.value))
+        || known.all().iter().any(|secret| secret.is_masked_everywhere() && is_repeated(secret))
 }
 
 /// Puts back the value that [`hide`] has taken from a word.

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 const LIMIT_BYTES: u64 = 1 << 20;
 /// How many files one search reads.
 const MAX_FILES: usize = 256;
-const SETTINGS_ENDINGS: &str = "env ini conf cfg cnf config properties yaml yml toml json xml hcl";
+const SETTINGS_ENDINGS: &str =
+    "env ini conf cfg cnf config properties yaml yml toml json xml hcl acl";
 
 /// How a file is searched.
 #[derive(Clone, Copy, PartialEq, Eq)]

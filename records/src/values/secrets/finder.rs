@@ -3,7 +3,7 @@
 //! A file of variables also holds settings such as `3`, `true` or the name of a service. Masking those would make logs
 //! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
 
-use super::{Secret, Secrets, arguments, embedded, forms, is_token};
+use super::{Secret, Secrets, arguments, embedded, forms, is_token, logins, random};
 use crate::plan::built_in;
 use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,20 @@ const ORDINARY: &str = "true false null none enabled disabled always never local
 const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
 const CONFIDENTIAL_ENDS: [&str; 9] =
     ["KEY", "PASS", "PW", "PWD", "AUTH", "AUTHORIZATION", "SALT", "PIN", "COOKIE"];
+/// Further words of a name after which a random value is a secret.
+const ANNOUNCING_WORDS: [&str; 11] = [
+    "KEYS",
+    "APIKEYS",
+    "JWT",
+    "PAT",
+    "BEARER",
+    "ENCRYPT",
+    "WEBHOOK",
+    "DSN",
+    "HMAC",
+    "LICENSE",
+    "IDENTIFIED",
+];
 /// Ends of names whose values only say where a secret is.
 const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
 /// Ends of names, without separators, that sound confidential but usually choose a column, a method or a label.
@@ -33,11 +47,15 @@ const UNNAMED_KEY_BYTES: usize = 20;
 /// How much of one value is masked, in bytes. A longer one is data rather than a key.
 pub const VALUE_LIMIT_BYTES: usize = 64 << 10;
 
-/// Returns the variables of this process that are text.
+/// Returns the variables of this process. Bytes that are not UTF-8 are replaced.
 pub fn environment() -> BTreeMap<String, String> {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
+    let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+    std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
+}
+
+/// Returns the trimmed lines in the first [`VALUE_LIMIT_BYTES`] of a value.
+pub(super) fn lines_within_limit(value: &str) -> impl Iterator<Item = &str> {
+    value[..value.floor_char_boundary(VALUE_LIMIT_BYTES)].lines().map(str::trim)
 }
 
 /// Collects secrets.
@@ -68,16 +86,31 @@ impl Finder {
         // A secret keeps its first name, which should be that of the variable that holds nothing else.
         for (name, value) in secret {
             finder.add(name.as_ref(), value.as_ref(), /* is_confidential */ true);
+            finder.add_login(name.as_ref(), name.as_ref(), value.as_ref());
         }
         for (name, value) in others {
-            finder.add_embedded(name.as_ref(), value.as_ref());
+            finder.add_variable(name.as_ref(), value.as_ref());
         }
         Secrets::new(finder.finish())
     }
 
+    /// Adds the secrets within the value of a variable that is no secret as a whole.
+    pub fn add_variable(&mut self, name: &str, value: &str) {
+        self.add_embedded(name, value);
+        self.add_login(name, name, value);
+        if is_about_secret(name) {
+            self.add_announced(name, &format!("{name}={value}"));
+        }
+    }
+
+    /// Returns whether a word is in many logs, such as `true`.
+    pub(super) fn is_ordinary_word(&self, word: &str) -> bool {
+        self.known.contains(&word.to_lowercase())
+    }
+
     /// Returns whether a variable has a confidential name, and holds neither a path nor an ordinary setting.
     fn is_secret_variable(&self, name: &str, value: &str) -> bool {
-        if !is_confidential(name) || matches!(name, "PWD" | "OLDPWD") {
+        if !is_confidential(name) {
             return false;
         }
         let is_existing_path = value.contains('/') && Path::new(value).exists();
@@ -91,17 +124,13 @@ impl Finder {
     }
 
     pub fn finish(self) -> Vec<Secret> {
-        self.found.into_iter().map(|(value, name)| Secret { name, value }).collect()
+        self.found.into_iter().map(|(value, name)| Secret::new(name, value)).collect()
     }
 
     /// Adds each line of a value, and the parts of it that a program may print alone.
     pub fn add(&mut self, name: &str, value: &str, is_confidential: bool) {
         let value = embedded::credentials(value).unwrap_or(value);
-        let lines = value.lines().scan(0, |total, line| {
-            *total += line.len();
-            (*total <= VALUE_LIMIT_BYTES).then_some(line.trim())
-        });
-        for line in lines {
+        for line in lines_within_limit(value) {
             self.add_line(name, line, is_confidential);
             self.add_logins(name, line);
             self.add_embedded(name, line);
@@ -121,6 +150,7 @@ impl Finder {
             }
         }
         words.iter().for_each(|word| self.add_embedded("", word));
+        self.add_announced("", &words.join(" "));
     }
 
     /// Adds the secrets within a value: the logins of URLs, and the settings that have confidential names.
@@ -130,15 +160,44 @@ impl Finder {
         for word in value.split_whitespace() {
             self.add_logins(if name.is_empty() { "password" } else { name }, word);
         }
-        for (setting, value) in
-            value.lines().flat_map(|line| embedded::settings(line, is_confidential))
-        {
-            self.add_setting(name, setting, value);
+        let is_wanted = |setting: &str| is_confidential(setting) || logins::is_login(setting);
+        for line in value.lines() {
+            for (setting, value) in embedded::settings(line, is_wanted) {
+                self.add_setting(name, setting, value);
+            }
+            self.add_announced(name, line);
+        }
+    }
+
+    /// Adds the secrets that other words of their line announce. If `name` is empty, those words name them.
+    pub(super) fn add_announced(&mut self, name: &str, line: &str) {
+        let of_rule = logins::passwords_of_access_rule(line).into_iter();
+        for password in of_rule.filter_map(embedded::literal) {
+            let name = if name.is_empty() { "password" } else { name };
+            self.add_line(name, password, /* is_confidential */ true);
+        }
+
+        for (setting, value) in logins::announced(line) {
+            let name = if name.is_empty() { setting } else { name };
+            // The host of a URL is no secret.
+            let whole = Some(value).filter(|value| !value.starts_with("//"));
+            for piece in random::words(value).chain(whole) {
+                self.add_line(name, piece, /* is_confidential */ true);
+            }
+        }
+    }
+
+    /// Adds the password of a setting such as `--user bob:wolf`.
+    fn add_login(&mut self, name: &str, setting: &str, value: &str) {
+        let password = logins::password_of_login(setting, value).and_then(embedded::literal);
+        if let Some(password) = password {
+            self.add_encoded(if name.is_empty() { "password" } else { name }, password);
         }
     }
 
     /// Adds the value of a setting within a text, if it is a secret.
     pub(super) fn add_setting(&mut self, name: &str, setting: &str, value: &str) {
+        self.add_login(name, setting, value);
         let Some(value) = embedded::literal(value) else { return };
         let is_key_of_store = setting.eq_ignore_ascii_case("key") && !is_long_token(value);
         if !is_key_of_store && self.is_secret_variable(setting, value) {
@@ -185,7 +244,7 @@ impl Finder {
         let is_ordinary = if is_confidential {
             line.len() < SECRET_BYTES_MIN
                 || is_quantity(line, QUANTITY_DIGITS_MAX)
-                || self.known.contains(&line.to_lowercase())
+                || self.is_ordinary_word(line)
         } else {
             self.is_setting(line)
         };
@@ -212,7 +271,7 @@ impl Finder {
         let is_ordinary = |word: &str| {
             word.len() < 3
                 || is_quantity(word, QUANTITY_DIGITS_MAX)
-                || self.known.contains(&word.to_lowercase())
+                || self.is_ordinary_word(word)
                 || is_path_or_option && is_word(word)
         };
         value.is_ascii() && words(value).all(is_ordinary)
@@ -259,6 +318,23 @@ pub fn is_confidential(name: &str) -> bool {
     let ends_with_any = |ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
     ends_with_any(&CONFIDENTIAL_ENDS)
         || CONFIDENTIAL_PARTS.iter().any(|part| name.contains(part)) && !ends_with_any(&PLACE_ENDS)
+}
+
+/// Returns whether any word of a name is confidential, as in `api_key_prod`. A random value after it is a secret.
+pub(super) fn is_about_secret(name: &str) -> bool {
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let is_announcing = |word: &str| {
+        is_confidential(word) || ANNOUNCING_WORDS.iter().any(|it| it.eq_ignore_ascii_case(word))
+    };
+    if !is_name || !words(name).any(is_announcing) {
+        return false;
+    }
+
+    let name = name.to_uppercase().replace(['-', '.'], "_");
+    let is_place_or_id = PLACE_ENDS.iter().chain(&["_ID"]).any(|end| name.ends_with(end));
+    let is_setting = SETTING_ENDS.split(' ').any(|end| name.replace('_', "").ends_with(end));
+    // A `key` alone is usually one of the store.
+    !is_place_or_id && !is_setting && name != "KEY"
 }
 
 /// Returns whether options name a secret, as `--requirepass swordfish` does.

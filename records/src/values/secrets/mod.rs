@@ -2,8 +2,9 @@
 //!
 //! Reports and exports are made from the folder, also much later and on machines that do not know the secrets. So text
 //! is masked before it is written there, and the secrets stay in memory. `forms` says how a secret may be spelled, and
-//! [`MaskedWriter`] masks a stream. `finder` decides which values are secrets, `embedded` finds settings within a
-//! longer value, `arguments` handles command lines, and `files` searches settings files and scripts.
+//! `index` searches a text, and [`MaskedWriter`] masks a stream. `inherited` turns the environment into secrets.
+//! `finder` decides which other values are secrets, `embedded` and `logins` find them within a longer value,
+//! `arguments` handles command lines, and `files` searches settings files and scripts.
 //!
 //! The process has one set of secrets, [`Secrets::known`]. Each writer takes it by itself, so no caller can forget it.
 
@@ -12,6 +13,10 @@ mod embedded;
 pub mod files;
 pub mod finder;
 mod forms;
+mod index;
+mod inherited;
+mod logins;
+mod random;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -19,17 +24,17 @@ mod writer;
 pub use writer::MaskedWriter;
 
 use super::exit::Failure;
+use index::{Index, Occurrence};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 /// This many bytes of a longer secret are masked by themselves, because messages are often cut or wrapped.
 const PART_BYTES: usize = 16;
-/// A part may begin at every such number of characters of a secret.
-const PART_STEP: usize = 4;
 /// A secret with fewer bytes may occur by chance.
 const RARE_BYTES: usize = 8;
 /// The length of the longest word in a code.
@@ -41,7 +46,7 @@ const MARK: &str = "[masked ";
 
 /// The secrets of the environment, and of all systems that this process has loaded.
 static KNOWN: LazyLock<RwLock<Secrets>> =
-    LazyLock::new(|| RwLock::new(finder::Finder::of_variables(finder::environment())));
+    LazyLock::new(|| RwLock::new(inherited::find(&finder::environment())));
 /// The texts that checks look for in logs. No part of them is a known secret.
 static READABLE: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
@@ -64,6 +69,32 @@ pub struct Secret {
     /// The name of the variable or the secret. It takes the place of the value.
     pub name: String,
     pub value: String,
+    scope: Scope,
+}
+
+impl Secret {
+    /// Creates a secret that is masked wherever it occurs.
+    pub fn new(name: impl Into<String>, value: impl Into<String>) -> Self {
+        Self { name: name.into(), value: value.into(), scope: Scope::Stated }
+    }
+
+    /// Returns whether no occurrence of the value is a coincidence worth keeping.
+    fn is_masked_everywhere(&self) -> bool {
+        matches!(self.scope, Scope::Stated | Scope::Random)
+    }
+}
+
+/// Where a secret is masked. All but `Stated` are for inherited variables, of which only the value is known.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Scope {
+    /// Everywhere, because its name or its use shows that it is a secret.
+    Stated,
+    /// Everywhere, because it cannot occur by chance.
+    Random,
+    /// After the name of its variable, and in free text where it is no part of a longer name or path.
+    Alone,
+    /// Only after the name of its variable, as in a dump of the environment.
+    AfterName,
 }
 
 impl fmt::Debug for Secret {
@@ -76,31 +107,9 @@ impl fmt::Debug for Secret {
 #[derive(Clone, Default)]
 pub struct Secrets(Option<Arc<Index>>);
 
-struct Index {
-    all: Vec<Secret>,
-    /// For each byte, the places that begin with it: the number of a secret, and an offset in its value.
-    starts: Vec<Vec<(usize, usize)>>,
-}
-
-/// A secret in a text.
-struct Occurrence<'a> {
-    start: usize,
-    end: usize,
-    secret: &'a Secret,
-}
-
 impl Secrets {
-    /// Indexes the secrets by the bytes with which they, or parts of them, may begin in a text.
     pub fn new(all: Vec<Secret>) -> Self {
-        let mut starts = vec![Vec::new(); 256];
-        for (number, Secret { value, .. }) in all.iter().enumerate() {
-            for offset in part_offsets(value) {
-                for byte in forms::first_bytes(value.as_bytes()[offset]) {
-                    starts[usize::from(byte)].push((number, offset));
-                }
-            }
-        }
-        Self((!all.is_empty()).then(|| Arc::new(Index { all, starts })))
+        Self((!all.is_empty()).then(|| Arc::new(Index::new(all))))
     }
 
     /// Returns the secrets of this process.
@@ -124,6 +133,24 @@ impl Secrets {
         self.make_known();
     }
 
+    /// From now on, no inherited value is masked that is a part of this path, which the run uses and prints.
+    pub fn keep_path_readable(path: &Path) {
+        let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let path = path.to_string_lossy();
+        let stays =
+            |secret: &Secret| secret.scope == Scope::Stated || !path.contains(&secret.value);
+        let mut known = KNOWN.write();
+        if !known.all().iter().all(stays) {
+            *known =
+                Self::new(known.all().iter().filter(|secret| stays(secret)).cloned().collect());
+        }
+    }
+
+    /// Returns the secrets that their name or their use has shown to be such.
+    pub fn stated(&self) -> Self {
+        Self::new(self.all().iter().filter(|it| it.scope == Scope::Stated).cloned().collect())
+    }
+
     pub fn all(&self) -> &[Secret] {
         self.0.as_ref().map_or(&[], |index| &index.all)
     }
@@ -132,9 +159,10 @@ impl Secrets {
         self.0.is_none()
     }
 
-    /// Returns the secrets that occur in a text. A value with several names is returned under each.
+    /// Returns the secrets that occur in a text, and not by chance. A value with several names is returned under each.
     pub fn within(&self, text: &str) -> Vec<Secret> {
-        let found = Vec::from_iter(self.find(text.as_bytes()).map(|found| &found.secret.value));
+        let found = self.find(text.as_bytes(), |found| found.secret.is_masked_everywhere());
+        let found = Vec::from_iter(found.map(|found| &found.secret.value));
         self.all().iter().filter(|secret| found.contains(&&secret.value)).cloned().collect()
     }
 
@@ -146,17 +174,11 @@ impl Secrets {
     /// Masks a whole document in any format, such as JSON or HTML. Only tokens are replaced, because another secret
     /// may equal a keyword or a delimiter of the format.
     pub(crate) fn mask_document(&self, document: &mut String) {
-        let mut tokens = Vec::from_iter(self.tokens());
-        tokens.sort_by_key(|token| std::cmp::Reverse(token.value.len()));
-        for Secret { name, value } in tokens {
-            if document.contains(value) {
-                *document = document.replace(value, &format!("{MARK}{name}]"));
-            }
-        }
-    }
-
-    fn tokens(&self) -> impl Iterator<Item = &Secret> {
-        self.all().iter().filter(|secret| is_token(&secret.value))
+        let text = document.clone();
+        self.mask_some(document, |&Occurrence { start, end, secret, .. }| {
+            let is_verbatim = text.as_bytes()[start..end] == *secret.value.as_bytes();
+            secret.is_masked_everywhere() && is_token(&secret.value) && is_verbatim
+        });
     }
 
     /// Masks the error of an operation, which begins with a code.
@@ -170,7 +192,10 @@ impl Secrets {
 
     /// Masks the answer to an operation. Numbers and short words stay, because a client may have written them.
     pub fn mask_answer(&self, answer: &mut Value) {
-        let is_rare = |value: &str| value.len() >= RARE_BYTES && !is_number(value);
+        let is_rare = |found: &Occurrence<'_>| {
+            let value = &found.secret.value;
+            found.is_certain && value.len() >= RARE_BYTES && !is_number(value)
+        };
         for_each_text(answer, &|text| {
             if !is_word(text, WORD_BYTES) {
                 self.mask_some(text, is_rare);
@@ -186,6 +211,7 @@ impl Secrets {
                 _ => self.mask_record(field),
             }),
             Value::Array(items) => items.iter_mut().for_each(|item| self.mask_record(item)),
+            Value::String(code) if is_code(code) => self.mask_some(code, |found| found.is_certain),
             Value::String(text) => self.mask(text),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
@@ -193,7 +219,7 @@ impl Secrets {
 
     /// Checks read codes, so a password that happens to be a word such as `mismatch` must not change them.
     fn mask_code(&self, code: &mut String) {
-        self.mask_some(code, |value| !is_word(value, WORD_BYTES));
+        self.mask_some(code, |found| found.is_certain && !is_word(&found.secret.value, WORD_BYTES));
     }
 
     pub fn mask_failure(&self, mut failure: Failure) -> Failure {
@@ -202,72 +228,26 @@ impl Secrets {
         failure
     }
 
-    fn mask_some(&self, text: &mut String, is_chosen: impl Fn(&str) -> bool) {
-        if !self.is_empty() {
-            let found =
-                self.find(text.as_bytes()).filter(|occurrence| is_chosen(&occurrence.secret.value));
-            *text = String::from_utf8_lossy(&replace(text.as_bytes(), found)).into_owned();
+    fn mask_some(&self, text: &mut String, is_chosen: impl Fn(&Occurrence<'_>) -> bool) {
+        let found = Vec::from_iter(self.find(text.as_bytes(), is_chosen));
+        if !found.is_empty() {
+            *text = String::from_utf8_lossy(&replace(text.as_bytes(), &found)).into_owned();
         }
     }
 
-    /// Returns the occurrences in order. Of those that begin at the same byte, the longest counts.
-    fn find<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = Occurrence<'a>> {
+    /// Returns the chosen occurrences in order. Of those that begin at the same byte, the longest counts.
+    fn find<'a>(
+        &'a self,
+        text: &[u8],
+        is_chosen: impl Fn(&Occurrence<'_>) -> bool,
+    ) -> impl Iterator<Item = Occurrence<'a>> {
         let mut from = 0;
         std::iter::from_fn(move || {
-            let index = self.0.as_ref()?;
-            let found = (from..text.len()).find_map(|start| index.longest_at(text, start))?;
+            let found = self.0.as_ref()?.first_from(text, from, &is_chosen)?;
             from = found.end;
             Some(found)
         })
     }
-}
-
-impl Index {
-    /// Returns the longest secret, or part of one, that begins at `start`. The name in a mask is not masked again.
-    fn longest_at(&self, text: &[u8], start: usize) -> Option<Occurrence<'_>> {
-        let candidates = &self.starts[usize::from(text[start])];
-        let found = candidates
-            .iter()
-            .filter_map(|&(number, offset)| occurrence_at(&self.all[number], offset, text, start));
-        found.max_by_key(|occurrence| occurrence.end)
-    }
-}
-
-/// Returns the offsets in a secret at which a match may begin: 0, and each step that leaves room for a whole part.
-fn part_offsets(value: &str) -> impl Iterator<Item = usize> {
-    let offsets = value.char_indices().map(|(offset, _)| offset).step_by(PART_STEP);
-    offsets.filter(move |offset| *offset == 0 || offset + PART_BYTES <= value.len())
-}
-
-/// Compares the secret from `offset` on with the text from `start` on. Returns the match if it must be masked.
-fn occurrence_at<'a>(
-    secret: &'a Secret,
-    offset: usize,
-    text: &[u8],
-    start: usize,
-) -> Option<Occurrence<'a>> {
-    let (bytes_of_secret, bytes_of_text) =
-        forms::common_start(&secret.value[offset..], &text[start..]);
-    if bytes_of_secret < PART_BYTES.min(secret.value.len()) {
-        return None;
-    }
-    let end = start + bytes_of_text;
-    // A mask names its secret. That name must not be masked in turn.
-    let is_name_in_mask = text[..start].ends_with(MARK.as_bytes());
-    if is_name_in_mask || is_within_word(&secret.value, &text[..start], &text[end..]) {
-        return None;
-    }
-    Some(Occurrence { start, end, secret })
-}
-
-/// Returns whether a number or a short word is only a part of a longer one.
-fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
-    // The last byte of `\n`, `%20` or a colour code belongs to no word.
-    let is_escaped = matches!(before, [.., b'\\', _] | [.., b'%', _, _] | [.., b'0'..=b'9', b'm']);
-    let previous = if is_escaped { None } else { before.last() };
-    let mut neighbours = previous.into_iter().chain(after.first());
-    (is_word(value, RARE_BYTES - 1) || is_number(value))
-        && neighbours.any(u8::is_ascii_alphanumeric)
 }
 
 /// Returns whether a value is unlikely to occur by chance, and has no character that delimits text in a document.
@@ -290,10 +270,10 @@ fn is_code(text: &str) -> bool {
     text.len() <= CODE_BYTES && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-' | b'_'))
 }
 
-fn replace<'a>(text: &[u8], found: impl Iterator<Item = Occurrence<'a>>) -> Vec<u8> {
+fn replace(text: &[u8], found: &[Occurrence<'_>]) -> Vec<u8> {
     let mut masked = Vec::with_capacity(text.len());
     let mut from = 0;
-    for Occurrence { start, end, secret } in found {
+    for &Occurrence { start, end, secret, .. } in found {
         masked.extend_from_slice(&text[from..start]);
         masked.extend_from_slice(format!("{MARK}{}]", secret.name).as_bytes());
         from = end;

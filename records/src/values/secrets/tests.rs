@@ -1,13 +1,13 @@
 //! Tests of what is masked, and of what must stay.
 
 use super::finder::Finder;
-use super::{MaskedWriter, Secret, Secrets, arguments, excerpt};
+use super::{MaskedWriter, Secret, Secrets, arguments, excerpt, inherited};
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 fn secrets(value: &str) -> Secrets {
-    Secrets::new(vec![Secret { name: "A".to_owned(), value: value.to_owned() }])
+    Secrets::new(vec![Secret::new("A", value)])
 }
 
 fn masked(value: &str, text: &str) -> String {
@@ -116,6 +116,8 @@ fn a_command_line_keeps_its_settings_and_loses_its_secrets() {
         ("-c db.password=a=b-c", "-c db.password=[masked S_DB_PASSWORD]"),
         ("primary_key=b3R0ZXI0Mg", "primary_key=[masked S_PRIMARY_KEY]"),
         ("api_key=grey_wolf", "api_key=[masked S_API_KEY]"),
+        ("--user bob:wolf", "--user [masked S_USER]"),
+        ("--user app on >wolf", "--user app on [masked S_4]"),
         // A word without a name is named by its position.
         ("db://ada:wolf@host?a=b", "[masked S_1]"),
     ] {
@@ -208,7 +210,19 @@ fn a_secret_is_found_in_each_form_of_a_command() {
         (&["sh", "-c", "PGPASSWORD=wolf exec db --token 'lynx'"], "lynx|wolf"),
         (&["db --password=${PASSWORD:-wolf}"], "wolf"),
         (&["sql", "-c", "CREATE USER ada PASSWORD 'wolf'"], "wolf"),
+        (&["curl", "--user", "bob:wolf"], "wolf"),
+        (&["curl -u 'bob:wolf' --proxy-user=ada:lynx"], "lynx|wolf"),
+        (&["redis-server", "--user", "app", "on", ">wolf", "~*"], "wolf"),
+        (&["redis-cli ACL SETUSER app '>wolf' >/dev/null"], "wolf"),
+        (&["redis-cli", "-a", "k4Ot7ter9"], "k4Ot7ter9"),
+        (&["mysql -uroot -pk4Ot7ter9"], "k4Ot7ter9"),
+        (&["consul", "agent", "-encrypt=k4Ot7ter9/b+Q=="], "k4Ot7ter9|k4Ot7ter9/b+Q"),
+        (&["rabbitmqctl add_user bob k4Ot7ter9"], "k4Ot7ter9"),
+        (&["sql -e \"CREATE USER bob IDENTIFIED BY 'k4Ot7ter9'\""], "k4Ot7ter9"),
         // The remaining rows hold no secret.
+        (&["run --user 1000:1000 --user app:app -u nobody:nogroup -u redis://host:6379"], ""),
+        (&["db --user bob >out.log; mkdir -p /tmp/k4Ot7ter9"], ""),
+        (&["db --encrypt --cluster-id k4Ot7ter9 --key-id k4Ot7ter9 --user k4Ot7ter9"], ""),
         (&["db --password \"$DB_PASSWORD\" --token=$(cat file) db://ada:${PW}@host"], ""),
         (&["db", "--token={node}", "--tls-key", "tls/server.key", "--key", "customer_id"], ""),
         (&["sql", "--no-password", "orders", "--token-ttl=3600000", "--auth=anonymous"], ""),
@@ -229,6 +243,11 @@ fn a_secret_is_found_in_each_syntax_of_a_file() {
         ("db.toml", "tokens = ['k4-otter', 'k5-otter']", "k4-otter|k5-otter"),
         ("db.json", r#"{"db":{"user":"ada","password":"wolf"}}"#, "wolf"),
         ("db.xml", "<user>\n  <password>wolf</password>\n</user>", "wolf"),
+        ("users.acl", "user app on >wolf >lynx ~* +@all\nuser default on nopass", "lynx|wolf"),
+        ("agent.hcl", "encrypt = \"k4Ot7ter9\"\nencrypt_verify_incoming = true", "k4Ot7ter9"),
+        ("sentinel.conf", "sentinel auth-pass main k4Ot7ter9", "k4Ot7ter9"),
+        (".netrc", "machine db login ada password k4Ot7ter9", "k4Ot7ter9"),
+        (".curlrc", "user = \"bob:wolf\"", "wolf"),
         ("password.txt", "wolf\n", "wolf"),
         (
             "a.pem",
@@ -289,14 +308,81 @@ fn a_file_is_private_by_its_mode_or_its_content() {
     }
 }
 
+/// Returns the secrets of an environment with this variable, and with a home folder.
+fn inherited(name: &str, value: &str) -> Secrets {
+    let variables = [(name, value), ("HOME", "/home/k4Ot7ter9")];
+    inherited::find(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+}
+
 #[test]
-fn zz_scan() {
-    let out = std::process::Command::new("sh").args(["-c", "find /work/build/examples /work/build/harness/tests /work/build/harness/src/scaffold /work/build/runner/systems/testdata /work/build/.ci /usr/share/postgresql/15 -type f -size -300k ! -path '/etc/ssl/*' ! -name '*shadow*' ! -name '*.rs' | grep -E '^/work|postgres|redis|mysql|nginx|consul'"]).output().unwrap();
-    for path in String::from_utf8_lossy(&out.stdout).lines() {
-        let Ok(text) = std::fs::read_to_string(path) else { continue };
-        let f = found(|finder| finder.add_file(Path::new(path), &text));
-        if !f.is_empty() {
-            eprintln!("SCAN {path}: {f:.200}");
-        }
+fn an_inherited_value_is_masked_where_it_is_no_coincidence() {
+    for (value, text, expected) in [
+        // A random word is masked anywhere, also apart from the rest of its value.
+        ("ghp_Zq7ot4ter9", "as ghp_Zq7ot4ter9.", "as [masked A]."),
+        ("https://host/hook/Zq7ot4ter9", "POST /hook/Zq7ot4ter9", "POST /hook/[masked A]"),
+        ("wJalrXUtnFEMIxKbPxRfiCY", "xwJalrXUtnFEMIxKbPxRfiCY", "x[masked A]"),
+        // What may be a password is masked unless it belongs to a longer name.
+        ("hunter2", "bad hunter2.", "bad [masked A]."),
+        ("grey-wolf-at-night", "'grey-wolf-at-night'", "'[masked A]'"),
+        ("python3", "/usr/lib/python3.11/os.py python3.11", "/usr/lib/python3.11/os.py python3.11"),
+        // Ordinary text is masked only after the name.
+        ("swordfish", "A=swordfish, 'A': 'swordfish'", "A=[masked A], 'A': '[masked A]'"),
+        ("grey wolf", "A=grey%20wolf", "A=[masked A]"),
+        ("4821", "A=4821", "A=[masked A]"),
+        ("4821", "BA=4821 AB=4821", "BA=4821 AB=4821"),
+    ] {
+        let mut text = text.to_owned();
+        inherited("A", value).mask(&mut text);
+        assert_eq!(text, expected, "{value}");
     }
+}
+
+#[test]
+fn no_inherited_value_changes_a_trace_or_a_trivial_setting() {
+    let text = "A=1 A=true A=/dev/null in /home/k4Ot7ter9\nTraceback (most recent call last):\n\
+        File \"src/store.py\", line 1234, in apply_snapshot\nAssertionError: index out of bounds\n\
+        github.com/acme/my-store/raft.Step";
+    for value in [
+        "1",
+        "true",
+        "/dev/null",
+        "k4Ot7ter9",
+        "1234",
+        "AssertionError",
+        "apply_snapshot",
+        "src/store.py",
+        "my-store",
+        "Fix a crash\n\nTraceback (most recent call last):",
+        "index out of bounds since 3c89a1c33f",
+        "https://github.com/acme/my-store/commit/3c89a1c33f",
+    ] {
+        let mut masked = text.to_owned();
+        inherited("A", value).mask(&mut masked);
+        assert_eq!(masked, text, "{value}");
+    }
+}
+
+#[test]
+fn only_a_random_inherited_value_changes_an_answer_a_code_or_a_plan() {
+    for (value, is_masked) in
+        [("waiting-for-payment", false), ("state2", false), ("zq7ot4ter9", true)]
+    {
+        let secrets = inherited("A", value);
+        let mut answer = json!([value]);
+        secrets.mask_answer(&mut answer);
+        assert_eq!(answer != json!([value]), is_masked, "{value}");
+        assert_eq!(!secrets.within(value).is_empty(), is_masked, "{value}");
+        assert!(secrets.stated().is_empty(), "{value} counts for the version of the code");
+    }
+
+    let mut error = "waiting-for-payment".to_owned();
+    inherited("A", "waiting-for-payment").mask_error(&mut error);
+    assert_eq!(error, "waiting-for-payment");
+}
+
+#[test]
+fn a_path_of_the_run_stays_readable() {
+    inherited("BUILD", "b8Qm3x7Kp2").make_known();
+    Secrets::keep_path_readable(Path::new("/builds/b8Qm3x7Kp2/results"));
+    assert_eq!(super::masked("in b8Qm3x7Kp2"), "in b8Qm3x7Kp2");
 }

@@ -50,10 +50,12 @@ impl<W: Write> MaskedWriter<W> {
     /// Writes the first `length` bytes, and the rest of a secret that begins in them.
     fn pass_on(&mut self, length: usize) -> io::Result<()> {
         let found = Vec::from_iter(
-            self.secrets.find(&self.held).take_while(|occurrence| occurrence.start < length),
+            self.secrets
+                .find(&self.held, |_| true)
+                .take_while(|occurrence| occurrence.start < length),
         );
         let length = found.last().map_or(length, |last| last.end.max(length));
-        let masked = replace(&self.held[..length], found.into_iter());
+        let masked = replace(&self.held[..length], &found);
         self.held.drain(..length);
         self.output.write_all(&masked)
     }

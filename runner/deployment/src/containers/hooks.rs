@@ -3,7 +3,7 @@
 //! Contents and variables reach `docker` through its standard input, so they are neither in a file nor in an argument.
 
 use super::docker::Docker;
-use records::values::secrets::{MaskedWriter, Secret, Secrets};
+use records::values::secrets::{MaskedWriter, Secrets};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
@@ -33,7 +33,6 @@ pub(super) struct Hooks {
     /// The file to which the output of the hooks is appended.
     pub(super) log: PathBuf,
     /// What is masked in the log.
-    pub(super) secrets: Vec<Secret>,
     /// How long the hooks of one start may take.
     pub(super) limit: Duration,
 }
@@ -132,7 +131,7 @@ impl Hooks {
     fn run(&self, mut command: Command, input: Vec<u8>, limit: Duration) -> Result<(), String> {
         let output = std::thread::scope(|scope| {
             let log = File::options().create(true).append(true).open(&self.log)?;
-            let mut log = MaskedWriter::new(log, Secrets::new(self.secrets.clone()));
+            let mut log = MaskedWriter::new(log, Secrets::known());
             let (mut reader, writer) = io::pipe()?;
             command.stdout(writer.try_clone()?).stderr(writer).process_group(0);
 

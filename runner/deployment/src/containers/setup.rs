@@ -360,7 +360,6 @@ impl Setup<'_> {
             options,
             networks: network_keys.map(connect_arguments).collect(),
             log: self.folder.container_log(&format!("{container}.hooks")),
-            secrets: project.secrets.clone(),
             limit: self.hook_limit,
         }
     }

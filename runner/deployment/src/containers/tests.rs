@@ -18,7 +18,7 @@ use faults::packets::Subnet;
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
-use records::values::secrets::Secret;
+use records::values::secrets::{Secret, Secrets};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -326,10 +326,10 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
         options: vec!["--network=a".to_owned()],
         networks: vec![vec!["b".to_owned()]],
         log: folder.path().join("log"),
-        secrets: vec![Secret { name: "PW".to_owned(), value: "s3cret".to_owned() }],
         limit: LIMIT,
     };
 
+    Secrets::new(vec![Secret::new("PW", "s3cret")]).make_known();
     hooks.pre_start().unwrap();
     assert_eq!(hooks.post_start().unwrap_err(), "failed in hook 2 of `post_start` (exit code 3)");
 

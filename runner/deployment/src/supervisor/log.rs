@@ -1,13 +1,14 @@
 //! The log of a child.
 //!
-//! A child normally appends to the file itself. In a run with secrets, it writes to a pipe instead, and the supervisor
-//! masks what it copies to the file. The file thus never holds a secret, even if the harness is killed.
+//! A child writes to a pipe, and the supervisor masks what it copies to the file. The file thus never holds a secret,
+//! even if the harness is killed. In a run without secrets, the child appends to the file itself.
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use records::values::secrets::{MaskedWriter, Secrets};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{MetadataExt, fchown};
 
 /// The size of one read. It is that of a pipe, so one read takes all that a child has left.
 const READ_BYTES: usize = 64 << 10;
@@ -25,6 +26,8 @@ impl ChildLog {
         } else {
             let (read, write) = nix::unistd::pipe2(OFlag::O_CLOEXEC)?;
             fcntl(&read, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+            // Some servers open `/dev/stdout` anew, which only the owner of the pipe may do.
+            let _ = fchown(&write, Some(file.metadata()?.uid()), None);
             (Some(read.into()), write.into())
         };
         Ok((Self { writer: MaskedWriter::new(file, secrets), pipe }, output))

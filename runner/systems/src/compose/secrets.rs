@@ -8,14 +8,12 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Returns the secrets of a project. They are looked for in its `secrets`, in `env_files`, in the confidential
-/// variables of this process that the files use, and in each service's `environment`, commands and files. `written`
-/// are the compose files before their variables were replaced.
+/// Returns the secrets of a project. They are looked for in its `secrets`, in `env_files`, and in each service's
+/// `environment`, commands and files. `written` are the compose files before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
     let mut finder = Finder::new(&own_names(resolved));
     let inherited = environment();
-    let mut variables = read_variables(env_files, &inherited);
-    variables.extend(used_confidential_variables(&inherited, written));
+    let variables = read_variables(env_files, &inherited);
     for (name, keys) in entries(&resolved["secrets"]) {
         let file_content = text(&keys["file"]).and_then(|path| read_file(Path::new(&path)));
         let variable = text(&keys["environment"]).unwrap_or_default();
@@ -29,6 +27,7 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
     }
     for (name, value) in &variables {
         finder.add(name, value, is_confidential(name));
+        finder.add_variable(name, value);
     }
     add_service_variables(&mut finder, resolved, written);
     add_commands_and_files(&mut finder, resolved);
@@ -57,24 +56,6 @@ fn add_commands_and_files(finder: &mut Finder, resolved: &Value) {
     finder.add_files(paths.into_iter().map(PathBuf::from).filter(|path| path.is_absolute()), &[]);
 }
 
-/// Returns the confidential variables among the `inherited` that the `written` files use as `$NAME` or `${NAME}`.
-fn used_confidential_variables(
-    inherited: &BTreeMap<String, String>,
-    written: &[&Value],
-) -> Vec<(String, String)> {
-    let all_text: String = written.iter().map(|file| file.to_string()).collect();
-    let is_used =
-        |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
-    let mut variables = Vec::new();
-    for (name, value) in inherited {
-        // `PWD` looks like the name of a password, but is the working directory.
-        if name != "PWD" && is_confidential(name) && is_used(name) {
-            variables.push((name.clone(), value.clone()));
-        }
-    }
-    variables
-}
-
 /// Adds the variables of each service that are confidential or come from an `env_file`, and the secrets within others.
 fn add_service_variables(finder: &mut Finder, resolved: &Value, written: &[&Value]) {
     // Compose has merged each `env_file` into `environment`, so its variables are those that no compose file sets.
@@ -84,9 +65,8 @@ fn add_service_variables(finder: &mut Finder, resolved: &Value, written: &[&Valu
             let value = text(value).unwrap_or_default();
             if is_confidential(name) || is_from_env_file {
                 finder.add(name, &value, is_confidential(name));
-            } else {
-                finder.add_embedded(name, &value);
             }
+            finder.add_variable(name, &value);
         }
     }
 }

@@ -45,7 +45,7 @@ impl Authority {
         let text = key.serialize_pem();
         // Each line between the `-----BEGIN` and `-----END` lines is masked by itself.
         let lines = text.lines().filter(|line| !line.starts_with('-'));
-        let secret = |line: &str| Secret { name: "private_key".to_owned(), value: line.to_owned() };
+        let secret = |line: &str| Secret::new("private_key", line);
         Secrets::new(lines.map(secret).collect()).make_known();
         Ok(Arc::clone(keys.entry(owner.to_owned()).or_insert(Arc::new(key))))
     }

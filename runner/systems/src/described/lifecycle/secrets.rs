@@ -27,9 +27,7 @@ impl Lifecycle {
         for secret in finder.finish() {
             // A typed variable that has become a secret is one under its own name too, so that no plan records it.
             let typed = self.typed_variables().iter().filter(|(_, value)| **value == secret.value);
-            all.extend(
-                typed.map(|(name, value)| Secret { name: name.clone(), value: value.clone() }),
-            );
+            all.extend(typed.map(|(name, value)| Secret::new(name, value)));
             // A secret keeps the name of its variable.
             if all.iter().all(|known| known.value != secret.value) {
                 all.push(secret);

@@ -33,7 +33,7 @@ pub(in super::super) fn find(
         let overlaps =
             |secret: &Secret| secret.value.contains(value) || value.contains(&secret.value);
         if all.iter().any(overlaps) && value.len() >= SHORTEST_SECRET_BYTES {
-            all.push(Secret { name: name.clone(), value: value.clone() });
+            all.push(Secret::new(name, value));
         }
     }
     Secrets::new(all)
@@ -44,7 +44,7 @@ fn of_login(settings: &ProtocolSettings<'_>) -> Vec<Secret> {
     let password = settings.password.iter().filter(|text| text.len() >= SHORTEST_SECRET_BYTES);
     let forms = password.flat_map(|text| [text.clone(), BASE64_STANDARD.encode(text)]);
     let forms = forms.chain(settings.basic_credentials());
-    forms.map(|value| Secret { name: "password".to_owned(), value }).collect()
+    forms.map(|value| Secret::new("password", value)).collect()
 }
 
 /// Returns the general headers, and the headers, path and body of each operation.
