@@ -8,6 +8,7 @@ mod formats;
 mod nights;
 mod retests;
 mod runs;
+mod schema;
 
 use crate::command::Place;
 use flate2::read::GzDecoder;

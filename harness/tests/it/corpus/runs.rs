@@ -3,6 +3,7 @@
 use super::{assert_expected, items, names, repository, row, sentences, unpack, unpack_runs};
 use crate::command::Place;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 
 const DOCUMENT: &str = "format verdict provisional seconds/run seconds/work harness/starved counts";
@@ -60,13 +61,16 @@ fn stored_runs_keep_their_verdicts() {
         std::os::unix::fs::symlink(repository().join(original), link).unwrap();
     }
 
+    let mut mismatches = BTreeSet::new();
     let mut all_codes = String::new();
     let mut all_sentences = String::new();
     for command in commands {
         let left = place.harness(&format!("{command} --json"));
+        mismatches.extend(super::schema::mismatches(&left.json()));
         all_codes += &format!("{command}: exit {}\n{}\n", left.code, codes(&left.json()));
         all_sentences += &format!("{command}\n{}\n", sentences(&left.json(), SENTENCES));
     }
+    assert!(mismatches.is_empty(), "the schema does not fit: {mismatches:#?}");
     assert_expected("runs", &all_codes);
     assert_expected("runs-sentences", &all_sentences);
 }

@@ -4,6 +4,7 @@
 //! type is a struct of another crate is only described too.
 
 use super::publish::{CRASH_POINTS, PublishedDocument};
+use records::values::verdict::Verdict;
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -12,7 +13,7 @@ use std::path::Path;
 
 const FIGURES: &str = include_str!("figures.txt");
 const ABOUT: &str = "The contents of `verdict.json`, and the output of `--json`. Later versions may add fields. \
-    A field may be missing or null if it is empty, does not apply or was not measured. \
+    A field that is not required may be missing or null if it is empty, does not apply or was not measured. \
     Times are nanoseconds on the clock of the history, unless the name of the field has another unit. \
     An operation is named by the `index` of its invocation in the history. \
     Messages, titles and other sentences are written for people, and may change. Scripts should read ids and codes. \
@@ -24,6 +25,13 @@ fn schema() -> Value {
         settings.into_generator().into_root_schema_for::<PublishedDocument>().to_value();
     schema["title"] = "verdict.json".into();
     schema["description"] = ABOUT.into();
+
+    let verdicts = json!([Verdict::Valid, Verdict::Unknown, Verdict::Error, Verdict::Invalid]);
+    schema["required"] = json!(["format", "verdict", "checks"]);
+    schema["properties"]["verdict"]["enum"] = verdicts.clone();
+    let check = &mut schema["$defs"]["PublishedCheck"];
+    check["required"] = json!(["name", "verdict"]);
+    check["properties"]["verdict"]["enum"] = verdicts;
 
     let fields = &mut schema["$defs"]["PublishedCheck"]["properties"];
     let [own_name, published_name] = CRASH_POINTS;
