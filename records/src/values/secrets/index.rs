@@ -11,8 +11,18 @@ const BYTE_VALUES: usize = 128;
 
 pub(super) struct Index {
     pub(super) all: Vec<Secret>,
-    /// For each [`pair`] of bytes, the places that may begin with it: the number of a secret, and an offset in its value.
-    starts: Vec<Vec<(usize, usize)>>,
+    /// For each [`pair`] of bytes, the places that may begin with it.
+    starts: Vec<Vec<Place>>,
+}
+
+/// A place in a secret at which a match may begin.
+#[derive(Clone, Copy)]
+struct Place {
+    /// The position of the secret among all.
+    number: usize,
+    offset: usize,
+    /// The third byte of a match, unless an escape may have changed or moved it.
+    third: Option<u8>,
 }
 
 /// A secret in a text.
@@ -30,9 +40,10 @@ impl Index {
         let mut starts = vec![Vec::new(); BYTE_VALUES * BYTE_VALUES];
         for (number, secret) in all.iter().enumerate() {
             for offset in part_offsets(secret) {
-                for pair in first_pairs(&secret.value.as_bytes()[offset..]) {
-                    starts[pair].push((number, offset));
-                }
+                let rest = &secret.value.as_bytes()[offset..];
+                let plain = rest.get(..3).filter(|it| it.iter().all(u8::is_ascii_alphanumeric));
+                let place = Place { number, offset, third: plain.map(|bytes| bytes[2]) };
+                first_pairs(rest).into_iter().for_each(|pair| starts[pair].push(place));
             }
         }
         Self { all, starts }
@@ -45,19 +56,34 @@ impl Index {
         from: usize,
         is_chosen: &impl Fn(&Occurrence<'_>) -> bool,
     ) -> Option<Occurrence<'_>> {
-        // Every byte of every log passes this loop, so it calls no iterator, which is slow in a debug build.
+        // Every byte of every log passes these loops, so they call no iterator, which is slow in a debug build.
         let starts = &self.starts[..];
-        let mut start = from;
-        while start + 1 < text.len() {
-            if let candidates @ [_, ..] = starts[pair(text[start], text[start + 1])].as_slice() {
-                let found = candidates.iter().filter_map(|&(number, offset)| {
-                    occurrence_at(&self.all[number], offset, text, start).filter(is_chosen)
-                });
-                if let Some(longest) = found.max_by_key(|occurrence| occurrence.end) {
-                    return Some(longest);
+        let mut rest = &text[from..];
+        while let [first, tail @ ..] = rest
+            && let [second, later @ ..] = tail
+        {
+            let mut longest: Option<Occurrence<'_>> = None;
+            let mut places = starts[pair(*first, *second)].as_slice();
+            while let [place, others @ ..] = places {
+                places = others;
+                if let (Some(expected), [third, ..]) = (place.third, later)
+                    && expected != *third
+                {
+                    continue;
+                }
+                let start = text.len() - rest.len();
+                if let Some(found) =
+                    occurrence_at(&self.all[place.number], place.offset, text, start)
+                    && is_chosen(&found)
+                    && longest.as_ref().is_none_or(|longest| longest.end <= found.end)
+                {
+                    longest = Some(found);
                 }
             }
-            start += 1;
+            if longest.is_some() {
+                return longest;
+            }
+            rest = tail;
         }
         None
     }
