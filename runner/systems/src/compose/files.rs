@@ -113,6 +113,7 @@ impl Inputs {
                 Ok(file) => file,
                 Err(why) => {
                     let file = self.read_through_compose(programs)?;
+                    let file = file.ok_or_else(|| unusable(path, &why))?;
                     let has_keys = text.lines().any(|line| line.starts_with(EXTENSION));
                     if has_keys && !has_system_file && file.value.get(EXTENSION).is_none() {
                         let why = format!("{why}, and this Compose does not print `{EXTENSION}`");
@@ -131,15 +132,16 @@ impl Inputs {
         Ok(())
     }
 
-    /// Lets Compose decide on a file that our parser cannot read. Returns the keys that must come from such a file.
-    fn read_through_compose(&self, programs: &Programs) -> Result<Document, Failure> {
+    /// Lets Compose decide on a file that our parser cannot read. Returns the keys that must come from such a file,
+    /// or `None` if our parser cannot read the output of Compose either.
+    fn read_through_compose(&self, programs: &Programs) -> Result<Option<Document>, Failure> {
         let (printed, _) = programs::resolve(&programs.find_compose(self.arguments()))?;
-        let resolved = resolved::parse(&printed)?;
+        let Ok(resolved) = resolved::parse(&printed) else { return Ok(None) };
         // The resolved services would not show which of their variables come from an `env_file`, and so are secrets.
         let keys = yaml::entries(&resolved)
             .filter(|(key, _)| [EXTENSION, "version"].contains(&key.as_str()));
         let value = keys.map(|(key, value)| (key.clone(), value.clone())).collect();
-        Ok(Document { value, ..Document::default() })
+        Ok(Some(Document { value, ..Document::default() }))
     }
 
     /// Returns whether a file mounts something at `target` of a service, and writes a slash after that path.
