@@ -19,7 +19,7 @@
 //! 4. `transport`: the connections on which this node calls the others. `wire` converts the
 //!    messages, and [`tap`] lets a test watch them.
 //! 5. `admission` and `notices`: how a node knows its cluster, and learns that it must stop.
-//! 6. `config`, `process`, `data_directory` and [`serve_with`]: how a node starts.
+//! 6. `config`, `process`, `descriptors`, `data_directory` and [`serve_with`]: how a node starts.
 //! 7. `metrics`: what a node reports to Prometheus.
 //! 8. `restored`: the data directories that a restore from a backup writes.
 //! 9. `shards`: a second driver for the shards, on a node that has them.
@@ -35,6 +35,7 @@
 mod admission;
 mod config;
 mod data_directory;
+mod descriptors;
 mod driver;
 mod metrics;
 mod notices;

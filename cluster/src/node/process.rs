@@ -8,12 +8,14 @@ use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::Duration;
 
+use nix::errno::Errno;
+use nix::libc;
 use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal as set_handler};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Config, Listeners, Listening, NodeError, Options, serve_with};
+use super::{Config, Listeners, Listening, NodeError, Options, descriptors, serve_with};
 use crate::log::{info, warning};
 use crate::wal::{Directory, Disk};
 
@@ -37,8 +39,8 @@ pub fn run(config: Config) -> Result<(), NodeError> {
     run_with(config, Options::default())
 }
 
-/// Runs a node until SIGTERM or an error. On SIGTERM it stops serving, finishes writing its log and
-/// returns.
+/// Runs a node until SIGTERM, SIGHUP or an error. On a signal it stops serving, finishes writing
+/// its log and returns.
 ///
 /// # Errors
 /// Returns a [`NodeError`]. The process should exit with its [`NodeError::exit_code`].
@@ -53,12 +55,16 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     // SAFETY: the signal is only ignored. No handler is installed that could run at an unsafe time.
     unsafe { set_handler(Signal::SIGXFSZ, SigHandler::SigIgn) }.map_err(io::Error::from)?;
 
+    if let Err(error) = descriptors::raise_limit() {
+        warning!("the limit on open files cannot be raised: {error}");
+    }
+
     let directory = Arc::new(Directory::open(&config.data)?);
     let disk = Arc::clone(&directory) as Arc<dyn Disk>;
     let was_ready = Cell::new(false);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
-        let mut terminate = signal(SignalKind::terminate())?;
+        let stop = stop_signal()?;
         let listeners = Listeners::bind(config.listen_peer, config.listen_client).await?;
         let addresses = Addresses {
             peer: listeners.peer.local_addr()?,
@@ -80,10 +86,6 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
             exposures(listening).for_each(|exposure| warning!("{exposure}"));
             ready_fd.map_or(Ok(()), |fd| announce(fd, listening))
         };
-        let stop = async move {
-            terminate.recv().await;
-            info!("stopping on SIGTERM");
-        };
         serve_with(config, options, disk, listeners, ready, stop).await
     });
 
@@ -93,6 +95,28 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
         directory.remove_created();
     }
     result
+}
+
+/// Handles SIGTERM from now on, and SIGHUP unless it is ignored, as under `nohup`. The future
+/// completes at the first of them.
+fn stop_signal() -> io::Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let hangup = if ignores_hangup()? { None } else { Some(signal(SignalKind::hangup())?) };
+    Ok(async move {
+        let hung_up = async { hangup?.recv().await };
+        tokio::select! {
+            _ = terminate.recv() => info!("stopping on SIGTERM"),
+            Some(()) = hung_up => info!("stopping on SIGHUP"),
+        }
+    })
+}
+
+fn ignores_hangup() -> io::Result<bool> {
+    // SAFETY: all zeros are a valid `sigaction`.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    // SAFETY: without a new action, the call only writes the current one to `action`.
+    Errno::result(unsafe { libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) })?;
+    Ok(action.sa_sigaction == libc::SIG_IGN)
 }
 
 /// Returns a warning for each address that other machines may reach.

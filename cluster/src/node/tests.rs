@@ -184,7 +184,8 @@ async fn a_unary_call_has_the_same_status_with_and_without_tonic() {
     }
 
     let endless = tokio_stream::pending();
-    assert_eq!(status_of_call(&node, ("grpc-timeout", "50m"), endless).await, Code::Cancelled);
+    let expired = status_of_call(&node, ("grpc-timeout", "50m"), endless).await;
+    assert_eq!(expired, Code::DeadlineExceeded);
     node.stop().unwrap();
 }
 

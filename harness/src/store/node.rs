@@ -1,6 +1,6 @@
 //! `harness node`: runs one node of the reference cluster.
 //!
-//! The node runs until SIGTERM (exit code 0) or until it fails: 254 for invalid settings, 255 for
+//! The node runs until SIGTERM or SIGHUP (exit code 0) or until it fails: 254 for invalid settings, 255 for
 //! anything else. It writes the reason to stderr, which is its log. `harness node --id 1 --data
 //! DIR` starts a cluster of a single node. This module turns the flags into a
 //! `cluster::node::Config` and its `Options`. Only this module and `system::reference` depend on the crate `cluster`.

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::LeaderChanges;
 use super::disk::{DiskProbe, DiskUsage};
 use crate::kv::KEY_MAX;
-use crate::node::server::monitoring::CONNECTIONS_MAX;
+use crate::node::descriptors::METRICS_CONNECTIONS_MAX;
 use crate::node::{Config, Listeners, Listening, Options, serve_with};
 use crate::proto::admin_client::AdminClient;
 use crate::proto::kv_client::KvClient;
@@ -268,7 +268,7 @@ async fn wrong_requests_are_refused_and_silent_callers_are_dropped() {
     assert!(node.send("POST /ready HTTP/1.1\r\n\r\n").await.starts_with("HTTP/1.1 405"));
     let mut silent = Vec::new();
     let start = tokio::time::Instant::now();
-    for _ in 0..CONNECTIONS_MAX {
+    for _ in 0..METRICS_CONNECTIONS_MAX {
         silent.push(TcpStream::connect(node.http()).await.unwrap());
     }
     assert!(node.get("/metrics").await.starts_with("HTTP/1.1 200"));

@@ -14,7 +14,8 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::BoxFuture;
@@ -22,6 +23,8 @@ use tonic::codegen::http::{Request, Response};
 
 use super::buffered::BufferedConnection;
 use super::routes::Routes;
+use super::slots::Slots;
+use crate::log::warning;
 use crate::node::NodeError;
 
 /// The maximum number of concurrent requests on one connection.
@@ -36,10 +39,13 @@ const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// The pause after a connection could not be accepted, as when the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The shortest time between two warnings that a port is full.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
-/// Serves a port. Never returns, but has the result type of the node's other tasks.
-pub(super) async fn serve(routes: Routes, listener: TcpListener) -> NodeError {
+/// Serves a port with at most `share` connections. Never returns, but has the result type of the
+/// node's other tasks.
+pub(super) async fn serve(routes: Routes, listener: TcpListener, share: usize) -> NodeError {
     let routes = Arc::new(routes);
     let mut server = http2::Builder::new(TokioExecutor::new());
     server
@@ -52,15 +58,38 @@ pub(super) async fn serve(routes: Routes, listener: TcpListener) -> NodeError {
         .keep_alive_timeout(KEEP_ALIVE)
         .max_pending_accept_reset_streams(RESETS_MAX)
         .max_local_error_reset_streams(RESETS_MAX);
+
+    let mut slots = Slots::new(share);
+    let mut next_warning = Instant::now();
     loop {
         let stream = accept(&listener).await;
+        if slots.is_full() && next_warning <= Instant::now() {
+            warn_of_full_port(&listener, share);
+            next_warning = Instant::now() + WARNING_INTERVAL;
+        }
+        let Some(slot) = slots.take().await else { continue };
+
         // A connection also works without this option, only more slowly.
         stream.set_nodelay(true).ok();
         let routes = Arc::clone(&routes);
-        let service = service_fn(move |request| call_in_time(&routes, request));
+        let called = Arc::new(Notify::new());
+        let calls = Arc::clone(&called);
+        let service = service_fn(move |request| {
+            calls.notify_one();
+            call_in_time(&routes, request)
+        });
         let stream = TokioIo::new(BufferedConnection::new(stream));
-        tokio::spawn(server.serve_connection(stream, service));
+        tokio::spawn(slot.hold(server.serve_connection(stream, service), called));
     }
+}
+
+fn warn_of_full_port(listener: &TcpListener, share: usize) {
+    let Ok(address) = listener.local_addr() else { return };
+    warning!(
+        "{address} has {share} connections, all that the limit on open files allows, so it closes \
+         unused ones or refuses new ones; look for a caller that leaks connections, or raise \
+         `ulimit -Hn`"
+    );
 }
 
 /// Waits for the next connection.
@@ -80,7 +109,7 @@ fn call_in_time(
 ) -> BoxFuture<Response<Body>, Infallible> {
     let Some(limit) = grpc_timeout(request.headers()) else { return routes.call(request) };
     let answer = timeout(limit, routes.call(request));
-    let expired = |_| Ok(Status::cancelled("Timeout expired").into_http());
+    let expired = |_| Ok(Status::deadline_exceeded("Timeout expired").into_http());
     Box::pin(async move { answer.await.unwrap_or_else(expired) })
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Read `client` and `peer` first. `validate` checks a client's request, and `forward` passes it to
 //! the leader. `session`, `watch`, `backup` and `snapshot` serve the streams. `connections`,
-//! `buffered`, `routes` and `unary` bring a call to its service, and know nothing of Raft.
+//! `slots`, `buffered`, `routes` and `unary` bring a call to its service, and know nothing of Raft.
 //! `monitoring` serves the metrics and `readiness` over HTTP.
 
 mod backup;
@@ -22,6 +22,7 @@ mod readiness;
 mod routes;
 pub(super) mod session;
 mod shards;
+mod slots;
 mod snapshot;
 mod unary;
 mod validate;
@@ -42,6 +43,7 @@ use crate::node::NodeError;
 use crate::node::admission::Admission;
 use crate::node::admission::greeting::Greeting;
 use crate::node::config::{Config, DEADLINE_MAX, REQUEST_MAX};
+use crate::node::descriptors::Shares;
 use crate::node::driver::Inputs;
 use crate::node::driver::backups::BackupInput;
 use crate::node::driver::snapshots::{SnapshotEvent, SnapshotRequest};
@@ -299,7 +301,8 @@ pub(super) fn serve_clients(
     let service = Arc::new(client::ClientService::new(driver, forwarder));
     let kv = KvServer::from_arc(Arc::clone(&service)).max_decoding_message_size(REQUEST_MAX);
     let admin = AdminServer::from_arc(Arc::clone(&service));
-    serve(Routes::Clients { service, kv, admin, members, backup, shards }, listener)
+    let routes = Routes::Clients { service, kv, admin, members, backup, shards };
+    serve(routes, listener, Shares::of_process().clients)
 }
 
 /// Runs the service for the other nodes.
@@ -313,5 +316,5 @@ pub(super) fn serve_peers(
     let peer = PeerServer::new(peer::PeerService::new(driver))
         .max_decoding_message_size(PEER_MESSAGE_MAX)
         .max_encoding_message_size(PEER_MESSAGE_MAX);
-    serve(Routes::Peers { peer, layers }, listener)
+    serve(Routes::Peers { peer, layers }, listener, Shares::of_process().peers)
 }

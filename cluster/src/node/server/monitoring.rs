@@ -21,12 +21,11 @@ use tokio::time::timeout;
 use super::forward::Forwarder;
 use super::{DriverHandle, readiness};
 use crate::node::config::Config;
+use crate::node::descriptors::Shares;
 use crate::node::metrics::disk::DiskProbe;
 use crate::node::metrics::{self, Sample};
 use crate::node::reply::STOPPING;
 
-/// The maximum number of open connections. Further ones wait in the kernel's backlog.
-pub(crate) const CONNECTIONS_MAX: usize = 32;
 /// How long a connection may stay open, besides the time that `/ready` may take.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a request in bytes.
@@ -65,8 +64,10 @@ pub(crate) fn serve(
 
 async fn accept(endpoints: Arc<Endpoints>, listener: TcpListener) {
     let mut connections = JoinSet::new();
+    let share = Shares::of_process().metrics;
     loop {
-        if connections.len() == CONNECTIONS_MAX {
+        // Further connections wait in the kernel's backlog.
+        if connections.len() >= share {
             connections.join_next().await;
         }
         let stream = super::connections::accept(&listener).await;
