@@ -148,7 +148,7 @@ pub enum Event {
         /// Reads that were sent.
         asked: u64,
     },
-    /// The first SIGINT or SIGTERM arrived.
+    /// The first SIGINT, SIGTERM or SIGHUP arrived.
     Stopping,
     /// The history is being judged.
     Checking {

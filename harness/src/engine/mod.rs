@@ -68,7 +68,7 @@ use runner::deployment::{Deployment, mounts};
 use runner::plans::Plan;
 use runner::recording::recorder::RunClock;
 use runner::systems::{ClientObservers, ClientSettings};
-pub(crate) use signals::Signals;
+pub(crate) use signals::{Signals, StopHandlers};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;

@@ -1,9 +1,11 @@
-//! Handles Ctrl-C and SIGTERM. The first signal asks a run to heal, stop and judge what it has. The second ends the
-//! command at once.
+//! Handles Ctrl-C, SIGTERM and SIGHUP. The first signal asks a run to heal, stop and judge what it has. The second ends
+//! the command at once. SIGHUP never counts as a second signal, because a closing terminal and its shell each send one,
+//! and a service manager may send one together with SIGTERM.
 //!
 //! One [`Signals`] exists for the whole command, from before the first run until the last one has ended. Signals are
 //! therefore counted in every phase and also between two runs. The handlers only count; the phases read the count.
 
+use nix::errno::Errno;
 use records::values::exit::Failure;
 use std::sync::mpsc;
 use std::{io, thread};
@@ -18,8 +20,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Starts a thread that counts signals. From then on, SIGINT and SIGTERM do not end the process
-    /// by themselves.
+    /// Starts a thread that counts signals. From then on, they do not end the process by themselves.
     ///
     /// # Errors
     /// When the operating system refuses to create a thread or a handler.
@@ -80,23 +81,54 @@ async fn listen(
     ready: &mpsc::Sender<io::Result<()>>,
     counted: &watch::Sender<u32>,
 ) -> Result<(), mpsc::SendError<io::Result<()>>> {
-    let (mut interrupt, mut terminate) = match handlers() {
+    let mut handlers = match StopHandlers::install() {
         Ok(handlers) => handlers,
         Err(error) => return ready.send(Err(error)),
     };
     ready.send(Ok(()))?;
+
+    let mut requests = 0;
     loop {
-        let received = tokio::select! {
-            received = interrupt.recv() => received,
-            received = terminate.recv() => received,
-        };
-        if received.is_none() {
-            return Ok(());
+        if handlers.next().await != SignalKind::hangup() {
+            requests += 1;
         }
-        counted.send_modify(|count| *count += 1);
+        counted.send_replace(requests.max(1));
     }
 }
 
-fn handlers() -> io::Result<(Signal, Signal)> {
-    Ok((signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
+/// The handlers of the signals that ask a command to stop.
+pub(crate) struct StopHandlers {
+    interrupt: Signal,
+    terminate: Signal,
+    /// `None` if SIGHUP is ignored, as under `nohup`.
+    hangup: Option<Signal>,
+}
+
+impl StopHandlers {
+    /// Installs the handlers. Must be called in an async runtime.
+    pub(crate) fn install() -> io::Result<Self> {
+        Ok(Self {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            hangup: if ignores_hangup()? { None } else { Some(signal(SignalKind::hangup())?) },
+        })
+    }
+
+    /// Waits for the next signal.
+    pub(crate) async fn next(&mut self) -> SignalKind {
+        let hung_up = async { self.hangup.as_mut()?.recv().await };
+        tokio::select! {
+            _ = self.interrupt.recv() => SignalKind::interrupt(),
+            _ = self.terminate.recv() => SignalKind::terminate(),
+            Some(()) = hung_up => SignalKind::hangup(),
+        }
+    }
+}
+
+fn ignores_hangup() -> io::Result<bool> {
+    // SAFETY: all zeros are a valid `sigaction`.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    // SAFETY: without a new action, the call only writes the current one to `action`.
+    Errno::result(unsafe { libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) })?;
+    Ok(action.sa_sigaction == libc::SIG_IGN)
 }

@@ -2,13 +2,13 @@
 
 use super::printer::{Printer, entry_json, entry_line};
 use super::shell::ShellClient;
+use crate::engine::StopHandlers;
 use nix::poll::{PollFd, PollFlags, poll};
 use reader::output::terminal::to_stderr;
 use records::values::exit::{Exit, Failure};
 use serde_json::json;
 use std::os::fd::AsFd;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::{COMPACTED, StoreStep};
 
@@ -81,11 +81,8 @@ pub(super) async fn lock(
     name: &str,
     ttl: Duration,
 ) -> Result<Exit, Failure> {
-    let listen = |kind| {
-        signal(kind).map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))
-    };
-    let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut terminate = listen(SignalKind::terminate())?;
+    let mut signals = StopHandlers::install()
+        .map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))?;
 
     let start = Instant::now();
     let lease =
@@ -97,8 +94,7 @@ pub(super) async fn lock(
             let text = format!("lost the lease for {}: it was not renewed in time\n", name.escape_debug());
             return printer.deny(&text, &json!({"lock": name, "state": "lost"}));
         }
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        _ = signals.next() => {}
     }
 
     client.change(|store| store.revoke(lease)).await?;

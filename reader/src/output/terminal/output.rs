@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use unicode_width::UnicodeWidthChar;
@@ -86,7 +86,7 @@ fn inert(text: &str) -> String {
     out
 }
 
-/// Prints to stdout, with control characters and workflow commands escaped. A closed pipe is not an error.
+/// Prints to stdout, with control characters and workflow commands escaped. A closed pipe or terminal is not an error.
 ///
 /// # Errors
 /// When the text cannot be written, for example because the disk is full.
@@ -120,11 +120,23 @@ fn write_if_open(text: &str) -> Result<bool, Failure> {
     erase_view();
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(e) if e.kind() != ErrorKind::BrokenPipe => {
+        Err(e) if !is_closed(&e, out.as_fd()) => {
             Err(Failure::environment(format!("cannot write to standard output: {e}")))
         }
         written => Ok(written.is_ok()),
     }
+}
+
+/// Returns whether a write has failed because nobody reads the stream any more.
+fn is_closed(error: &std::io::Error, stream: BorrowedFd<'_>) -> bool {
+    // A terminal that has hung up gives the error of a broken disk, and no longer says that it is a terminal.
+    let is_device = || metadata(stream).is_some_and(|about| about.file_type().is_char_device());
+    error.kind() == ErrorKind::BrokenPipe
+        || (error.raw_os_error() == Some(libc::EIO) && is_device())
+}
+
+fn metadata(stream: BorrowedFd<'_>) -> Option<std::fs::Metadata> {
+    std::fs::File::from(stream.try_clone_to_owned().ok()?).metadata().ok()
 }
 
 /// Prints to stderr, with control characters and workflow commands escaped. Ignores errors.
@@ -180,10 +192,8 @@ fn write_stderr(is_view: bool, text: impl FnOnce(bool) -> String) {
 
 /// Returns whether stdout and stderr go to the same terminal, pipe or file.
 pub(super) fn has_one_destination() -> bool {
-    let identity = |stream: BorrowedFd<'_>| {
-        let metadata = std::fs::File::from(stream.try_clone_to_owned().ok()?).metadata().ok()?;
-        Some((metadata.dev(), metadata.ino()))
-    };
+    let identity =
+        |stream: BorrowedFd<'_>| metadata(stream).map(|about| (about.dev(), about.ino()));
     let stdout = identity(std::io::stdout().as_fd());
     stdout.is_some() && stdout == identity(std::io::stderr().as_fd())
 }

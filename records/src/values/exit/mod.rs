@@ -23,7 +23,7 @@ pub enum Exit {
     Usage,
     /// The harness or its environment failed, and no violation was found before that.
     Error,
-    /// Stopped by SIGINT or SIGTERM, and no violation was found in what was recorded.
+    /// Stopped by SIGINT, SIGTERM or SIGHUP, and no violation was found in what was recorded.
     Interrupted,
 }
 

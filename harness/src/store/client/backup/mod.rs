@@ -8,18 +8,18 @@ mod text;
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;
+use crate::engine::StopHandlers;
 use crate::store::node::backup_files::{self, BackupError, Source};
 use records::values::exit::{Exit, Failure};
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// `harness client backup`.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct BackupArgs {
     /// The file to write; it must not exist
     file: PathBuf,
-    /// Go on to archive every later write, until SIGINT or SIGTERM
+    /// Go on to archive every later write, until SIGINT, SIGTERM or SIGHUP
     #[arg(long)]
     follow: bool,
 }
@@ -32,17 +32,11 @@ pub(super) async fn execute(
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("backups")?;
 
-    let listen = |kind| {
-        signal(kind).map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))
-    };
-    let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut terminate = listen(SignalKind::terminate())?;
+    let mut signals = StopHandlers::install()
+        .map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))?;
     let mut is_stopped = false;
     let stop = async {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
+        signals.next().await;
         is_stopped = true;
     };
 
