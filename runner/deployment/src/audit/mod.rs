@@ -156,12 +156,14 @@ fn direct_connections(
 ) -> Vec<Leak> {
     let ends: BTreeMap<[SocketAddr; 2], &SocketEntry> =
         table.iter().map(|entry| ([entry.local, entry.remote], entry)).collect();
+    let listeners =
+        Vec::from_iter(table.iter().filter(|entry| entry.state == SocketState::Listening));
 
     let mut found = Vec::new();
     for entry in table.iter().filter(|entry| entry.state == SocketState::Connected) {
         // A connection has no inode until it is accepted, so the listener's holders stand in for that end.
         let accepted = ends.get(&[entry.remote, entry.local]).filter(|other| other.inode != 0);
-        let other = accepted.copied().or_else(|| listener(table, entry.remote));
+        let other = accepted.copied().or_else(|| listener(&listeners, entry.remote));
         let others = other.map(|other| snapshot.nodes_with(other.inode)).unwrap_or_default();
 
         for holder in snapshot.nodes_with(entry.inode) {
@@ -185,8 +187,8 @@ fn direct_connections(
 }
 
 /// Returns the socket that accepts connections at this address.
-fn listener(table: &[SocketEntry], at: SocketAddr) -> Option<&SocketEntry> {
-    let listening = || table.iter().filter(|entry| entry.state == SocketState::Listening);
+fn listener<'a>(listeners: &[&'a SocketEntry], at: SocketAddr) -> Option<&'a SocketEntry> {
+    let listening = || listeners.iter().copied();
     let everywhere =
         |entry: &&SocketEntry| entry.local.ip().is_unspecified() && entry.local.port() == at.port();
     listening().find(|entry| entry.local == at).or_else(|| listening().find(everywhere))

@@ -12,6 +12,7 @@ use history::NodeId;
 use nix::sys::stat::{fstat, stat};
 use recording::ProcessStat;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io;
 
 /// How many ancestors of a process to check at most.
@@ -363,7 +364,7 @@ fn sockets(process: &str) -> Result<Option<Vec<SocketEntry>>, String> {
 
 fn table_of(process: &str, kind: &str) -> Result<Option<Vec<SocketEntry>>, String> {
     let place = format!("/proc/{process}/net/{kind}");
-    let text = unless_gone(process, &place, std::fs::read_to_string(&place))?;
+    let text = unless_gone(process, &place, File::open(&place).and_then(table::read))?;
     let table = text.map(|text| table::parse(&text).map_err(|why| format!("{place}: {why}")));
     table.transpose()
 }

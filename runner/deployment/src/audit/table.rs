@@ -1,10 +1,16 @@
-//! Parses the kernel's table of TCP sockets in `/proc/<process>/net/tcp` and `tcp6`.
+//! Reads and parses the kernel's table of TCP sockets in `/proc/<process>/net/tcp` and `tcp6`.
 //!
 //! IPv4-mapped IPv6 addresses are converted to IPv4, so that the two ends of a connection always
 //! have matching addresses. A line that cannot be parsed is an error, because an incomplete table
 //! could hide a leak.
 
+use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+/// The smallest page size. Each read of a table gives as many whole lines as fit into a page.
+const PAGE_BYTES: usize = 4096;
+/// More than the length of any line.
+const LINE_BYTES: usize = 256;
 
 /// One line of the kernel's table: a TCP socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +32,24 @@ pub(super) enum SocketState {
     Connected,
     /// The socket is being closed.
     Ending,
+}
+
+/// Reads a table once, up to the first read that leaves room for another line.
+///
+/// The end of the file may never come. At each read past the last line, the kernel searches the sockets of the whole
+/// machine anew, and repeats as many lines as the table has grown by. A server that opens a connection for each
+/// message can add a line during every such search.
+pub(super) fn read(mut file: impl Read) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let mut page = [0; PAGE_BYTES];
+    loop {
+        let count = file.read(&mut page)?;
+        bytes.extend_from_slice(&page[..count]);
+        let is_last_page = count + LINE_BYTES <= PAGE_BYTES && bytes.ends_with(b"\n");
+        if count == 0 || is_last_page {
+            return Ok(String::from_utf8_lossy_owned(bytes));
+        }
+    }
 }
 
 /// Parses all lines of a table except its heading.
@@ -81,12 +105,33 @@ fn address(text: &str) -> Option<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
-    use super::{SocketState, parse};
+    use super::{SocketState, parse, read};
+    use std::fs::File;
+    use std::io::Read;
     use std::net::{SocketAddr, TcpListener, TcpStream};
 
     /// Reads this kernel's table.
     fn own(file: &str) -> Vec<super::SocketEntry> {
-        parse(&std::fs::read_to_string(format!("/proc/self/net/{file}")).unwrap()).unwrap()
+        parse(&read(File::open(format!("/proc/self/net/{file}")).unwrap()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_table_that_grows_is_read_only_once() {
+        // A page holds 27 lines of 150 bytes. Each part is the answer to one read.
+        let [full, last, repeated] = [27, 3, 2].map(|lines| format!("{:149}\n", "").repeat(lines));
+        let file = full.as_bytes().chain(last.as_bytes()).chain(repeated.as_bytes());
+        assert_eq!(read(file).unwrap().lines().count(), 30);
+    }
+
+    #[test]
+    fn a_table_of_several_pages_is_read_whole() {
+        let listeners = [(); 100].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let is_listed = |table: &[super::SocketEntry], listener: &TcpListener| {
+            table.iter().any(|entry| entry.local == listener.local_addr().unwrap())
+        };
+        // The kernel may skip a line if another test closes a socket between two reads.
+        let mut tables = std::iter::repeat_with(|| own("tcp")).take(10);
+        assert!(tables.any(|table| listeners.iter().all(|listener| is_listed(&table, listener))));
     }
 
     #[test]
