@@ -11,6 +11,7 @@ use reader::output::report::markup::is_document;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, check_latest, moments};
+use runner::deployment::supervisor::open_files;
 use runner::plans::Plan;
 use std::path::Path;
 
@@ -49,6 +50,10 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
             .map_err(|error| Failure::usage(error.to_string()).hint(hint))?;
     }
 
+    // The emulated machine has a limit of its own.
+    if !args.exact.is_on {
+        open_files::provide_for(&first)?;
+    }
     if args.capture {
         check_capture(&first)?;
     }

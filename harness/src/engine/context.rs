@@ -59,6 +59,8 @@ pub(super) struct RunContext<'a> {
     pub(super) audits: Audits,
     pub(super) limits: LimitWatch,
     pub(super) signals: Signals,
+    /// Whether all steps before the work have succeeded.
+    pub(super) has_opened: bool,
     /// `None` in a simulated run, which the load of the machine does not affect.
     pub(super) sampler: Option<Arc<Sampler>>,
     pub(super) stamper: Option<Stamper>,

@@ -30,7 +30,8 @@
 //! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
-//! connected to each other without the proxies, or if a host of the nodes was lost (`monitors::audits`).
+//! connected to each other without the proxies, if a host of the nodes was lost (`monitors::audits`), or if a node
+//! crashed and none has ever served (`opening`).
 
 pub(crate) mod attempts;
 mod context;
@@ -51,7 +52,7 @@ pub(crate) mod worker;
 use crate::engine::observer::Nodes;
 use context::RunContext;
 use faults::PlayedSchedule;
-use monitors::{audits, sampler};
+use monitors::{audits, memory, sampler};
 use nemesis::moments::RunMoments;
 pub(crate) use phases::start::settings as start_settings;
 use phases::start::{self, Launch, RunSetup};
@@ -63,7 +64,7 @@ use records::event::{Event, NullSink, Phase, Sink};
 use records::values::exit::{Exit, Failure};
 use records::values::secrets::Secrets;
 use records::{RunFolder, write_json};
-use runner::deployment::supervisor::Supervisor;
+use runner::deployment::supervisor::{Supervisor, open_files};
 use runner::deployment::{Deployment, mounts};
 use runner::plans::Plan;
 use runner::recording::recorder::RunClock;
@@ -211,6 +212,7 @@ fn execute_in(
     debug!(folder = %folder.root().display(), seed = %plan.seed, "starting a run");
     let clock = RunClock::start();
     write_plan(plan, folder)?;
+    open_files::provide_for(plan).inspect_err(|failure| write_error(folder, failure))?;
 
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
@@ -232,7 +234,9 @@ fn execute_in(
     });
     let signals = signals.clone();
     let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock };
+    let memory_kills = memory::kill_count();
     let ended = runtime.block_on(run(setup));
+    let ended = ended.map_err(|failure| memory::note_kills(memory_kills, failure));
     folder.close_nodes();
 
     // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
@@ -299,8 +303,9 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let grace = if is_complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
     let mut ended = ended.and_then(|ending| stopped.map(|()| ending));
-    // A lost host or a failure in the background takes precedence over any other end.
-    if let Some(loss) = run.deployment.host_loss().or_else(|| run.deployment.background_failure()) {
+    // A lost host, a failure in the background or a failed start takes precedence over any other end.
+    let loss = run.deployment.host_loss().or_else(|| run.deployment.background_failure());
+    if let Some(loss) = loss.or_else(|| opening::failed_start(&run, ended.as_ref().err())) {
         run.audits.forbid_judging(&loss);
         ended = Err(loss);
     }
@@ -364,6 +369,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             opened.map_err(|failure| sampler::note_starvation(run.sampler.as_deref(), failure))?
         }
     };
+    run.has_opened = true;
 
     if let Some(trials) = &run.options.kept_states {
         return crash_states::try_kept(run, Arc::clone(trials)).await;

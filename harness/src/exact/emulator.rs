@@ -30,9 +30,10 @@ const FIRMWARE: [&str; 3] = ["bios-256k.bin", "linuxboot_dma.bin", "kvmvapic.bin
 const MACHINE: &str = "-nodefaults -no-user-config -display none -no-reboot -machine pc,accel=tcg -smp 1 -m 3G \
     -cpu max,-la57,-erms -icount shift=0,sleep=off,rr=record,rrfile=/dev/null -rtc base=2030-01-01T00:00:00,clock=vm";
 /// A kernel that runs out of memory must panic. If it killed a node or refused it memory, that would count as a crash.
+/// It logs fatal signals, so that the run can tell if the processor lacks an instruction.
 const KERNEL_OPTIONS: &str = "console=ttyS0 quiet panic=-1 oops=panic sysctl.vm.panic_on_oom=1 random.trust_cpu=on \
     sysctl.vm.overcommit_memory=1 tsc=reliable no_timer_check nokaslr mitigations=off cryptomgr.notests \
-    init_on_alloc=0 audit=0 nowatchdog";
+    init_on_alloc=0 audit=0 nowatchdog print-fatal-signals=1";
 
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -271,8 +271,8 @@ fn an_exception_is_quoted_although_a_wrapper_starts_the_server_again() {
 }
 
 #[test]
-fn a_survived_panic_ends_a_start_and_is_judged() {
+fn a_survived_panic_ends_a_start_with_an_error() {
     let keys = r#"start = "echo \"thread 'a' panicked at b\"; sleep 1000""#;
     let Some((_place, left)) = run(keys, "--faults none") else { return };
-    assert!(left.code == 1 && left.stderr.contains("panicked during the start"), "{left:?}");
+    assert!(left.code == 255 && left.stderr.contains("panicked during the start"), "{left:?}");
 }

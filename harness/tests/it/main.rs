@@ -29,6 +29,7 @@ mod known;
 mod lifecycle;
 mod limits;
 mod logs;
+mod machine;
 mod maelstrom;
 mod models;
 mod moments;

@@ -23,13 +23,17 @@ pub enum Limit {
     Emulated,
     /// The emulated machine lacked a file that a program asked for.
     MissingFile,
-    /// The kernel killed a node for lack of memory.
+    /// A process in the emulated machine was killed for an instruction that its processor lacks.
+    IllegalInstruction,
+    /// The kernel killed a process of a node for lack of memory.
     OutOfMemory,
+    /// No audit for connections that bypass the proxies ended in time.
+    SlowAudit,
     #[serde(untagged)]
     Disk(Limitation),
 }
 
-/// The first time that a run touched a limit at a node.
+/// The first time that a run touched a limit at a node. A kill for lack of memory is noted each time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitNote {
     pub time: Nanos,

@@ -66,6 +66,7 @@ pub(crate) use process_log::EventListener;
 pub use process_log::{NodeEvent, NodeExit};
 pub use records::deployment::DeploymentRecord;
 pub use reports::crashes::PanicSearch;
+pub use reports::kills::KillWatch;
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
 pub use starting::mounts;
@@ -78,6 +79,7 @@ use history::NodeId;
 use launcher::{LaunchError, Launcher, NodeSignal};
 use parking_lot::Mutex;
 use process_log::ProcessLog;
+use recording::recorder::RunClock;
 use records::CallerStats;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,6 +143,11 @@ impl Deployment {
 
     pub fn traffic(&self) -> &dyn Traffic {
         &*self.inner.traffic
+    }
+
+    /// Returns the clock of the run, which dates the exits.
+    pub fn clock(&self) -> &RunClock {
+        &self.inner.settings.clock
     }
 
     /// Runs an action that blocks, without delaying the clients.

@@ -34,6 +34,8 @@ const GO_TRACE_LINES: usize = 12;
 const REPORT_LINES: usize = 8;
 /// How many lines after the heading of a Rust panic are searched for the program's own frame.
 const BACKTRACE_LINES: usize = 100;
+/// How many of its last lines are shown of a process that has failed to start.
+const START_LINES: usize = 10;
 /// How many records with a time show that the server itself has begun to log.
 const SERVER_RECORDS: usize = 3;
 /// The maximum number of protocol violations to quote per node. All of them are counted.
@@ -74,12 +76,31 @@ pub struct ProtocolReport {
 /// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
 /// last lines. Empty if the log cannot be read.
 pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String> {
-    chosen_lines(output, |lines| fatal_error::excerpt(lines, count), LINE_LIMIT)
+    chosen_lines(output, |lines| fatal_error::excerpt(without_preamble(lines), count), LINE_LIMIT)
+}
+
+/// Returns the last lines of a process that has failed to start, whatever they look like. A fatal error that came
+/// earlier stands before them.
+pub(super) fn start_lines(output: ProcessOutput<'_>) -> Vec<String> {
+    chosen_lines(output, error_and_end, LINE_LIMIT)
+}
+
+fn error_and_end<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let (earlier, end) = lines.split_at(lines.len().saturating_sub(START_LINES));
+    let is_among =
+        |line: &str, lines: &[&str]| lines.iter().any(|other| std::ptr::eq(line, *other));
+
+    let mut chosen = fatal_error::excerpt(without_preamble(lines), super::LOG_LINES);
+    chosen.retain(|line| !is_among(line, end));
+    let has_gap = !chosen.is_empty() && earlier.last().is_some_and(|line| !is_among(line, &chosen));
+    chosen.extend(has_gap.then_some("…"));
+    chosen.extend(end);
+    chosen
 }
 
 /// Returns the lines that are recorded of a crash. Its signature is made from them, so they are the same wherever it is seen.
 pub(super) fn crash_lines(output: ProcessOutput<'_>) -> Vec<String> {
-    chosen_lines(output, crash::record, CRASH_LINE_LIMIT)
+    chosen_lines(output, |lines| crash::record(without_preamble(lines)), CRASH_LINE_LIMIT)
 }
 
 fn chosen_lines(
@@ -93,7 +114,7 @@ fn chosen_lines(
     let mut lines: Vec<&str> =
         text.lines().filter(|line| !line.trim().is_empty() && !is_own(line)).collect();
     strip_traceback_prefix(&mut lines);
-    let mut excerpt = choose(without_preamble(&lines));
+    let mut excerpt = choose(&lines);
     // This line explains the exit status, so it must be kept beside any error.
     if let Some(line) =
         lines.iter().rev().take(REPORT_LINES).find(|line| is_failed_leak_check(line))
@@ -130,9 +151,9 @@ pub(super) fn has_lasting_error(lines: &[impl AsRef<str>]) -> bool {
         || cross_device::advice(&lines).is_some()
 }
 
-/// Returns the lines of a whole log that best explain a failure.
+/// Like [`start_lines`], for a whole log.
 pub(super) fn last_lines(log: &Path) -> Vec<String> {
-    exit_lines(ProcessOutput { log, start: 0, token: "" }, super::LOG_LINES)
+    start_lines(ProcessOutput { log, start: 0, token: "" })
 }
 
 /// Returns whether the supervisor has marked the log after `start` with [`LEFT_PROCESSES`].
@@ -417,6 +438,17 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_start_shows_its_last_lines_and_its_error() {
+        let lines = |text: &str| last_lines(file(text).path());
+        let wrapped = ["env: 'ruby': No such file", "error: the program ended (exit code 127)"];
+        assert_eq!(lines(&wrapped.join("\n")), wrapped, "only the second looks like an error");
+
+        let shown = lines(&format!("ERROR no port\n{}bye\n", "closing\n".repeat(30)));
+        assert_eq!([&shown[0], &shown[shown.len() - 1]], ["ERROR no port", "bye"]);
+        assert_eq!(shown[shown.len() - 1 - START_LINES], "…");
+    }
+
+    #[test]
     fn words_about_the_protocol_are_counted_and_the_first_of_them_told() {
         let [broken, begun, ended] = ["[7] broken: ", "[7] begun", "[7] ended"].map(str::to_owned);
         let marks = ProtocolMarks { broken, begun, ended };
@@ -567,12 +599,17 @@ mod tests {
         );
         let found = panics(NodeId(1), file(&(frequent + &panic)).path(), u64::MAX, &[], true);
         assert_eq!(found[REPEATED_PANICS].lines.last().unwrap(), "   0: db::cut");
-        assert_eq!(last_lines(file(&panic).path())[3], "   0: db::cut");
+        let log = file(&panic);
+        let output = ProcessOutput { log: log.path(), start: 0, token: "" };
+        assert_eq!(exit_lines(output, 5)[3], "   0: db::cut");
     }
 
     #[test]
     fn the_error_of_a_tool_that_ran_before_the_server_is_left_out() {
-        let first = |text: String| last_lines(file(&text).path()).remove(0);
+        let first = |text: String| {
+            let log = file(&text);
+            exit_lines(ProcessOutput { log: log.path(), start: 0, token: "" }, 5).remove(0)
+        };
         let records = "12:00:01 loading\n".repeat(SERVER_RECORDS);
         assert_eq!(first(format!("ERROR torn tail\n{records}")), "12:00:01 loading");
         assert_eq!(first(format!("{records}ERROR no port\n{records}")), "ERROR no port");

@@ -5,18 +5,23 @@
 //! they are coalesced into one further audit. Every audit adds a line to `cluster.jsonl`. The first bypass that is
 //! found ends the run, and the run is never judged, because its partitions did not separate the nodes.
 //!
+//! An audit that misses its time limit has found nothing, so the run goes on and is judged. If no audit of the run ends
+//! in time, its network faults are in doubt.
+//!
 //! An audit also needs an answer from every host. The same therefore holds for a lost host, whose nodes have failed in
 //! a way that the system never claimed to survive.
 
 use crate::engine::EndReason;
 use crate::engine::signals::first_failure;
 use records::Observed;
+use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
 use runner::deployment::{DeployError, Deployment};
 use runner::recording::recorder::Journal;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex, Notify, watch};
 use tokio::task::JoinHandle;
 
 /// The time limit of one audit.
@@ -33,6 +38,16 @@ struct Auditor {
     deployment: Deployment,
     journal: Arc<Journal>,
     found: Arc<watch::Sender<Option<Failure>>>,
+    /// An audit holds this lock even past its time limit, so that slow audits do not pile up.
+    turn: Arc<Mutex<()>>,
+    timing: Arc<Timing>,
+}
+
+/// Whether any audit has ended in time, and whether any has not.
+#[derive(Default)]
+struct Timing {
+    has_passed: AtomicBool,
+    was_late: AtomicBool,
 }
 
 impl Audits {
@@ -43,7 +58,8 @@ impl Audits {
         healed: Arc<Notify>,
     ) -> Self {
         let found = Arc::new(watch::channel(None).0);
-        let auditor = Auditor { deployment, journal, found };
+        let auditor =
+            Auditor { deployment, journal, found, turn: Arc::default(), timing: Arc::default() };
         let repeated = auditor.clone();
         let task = tokio::spawn(async move {
             loop {
@@ -63,6 +79,24 @@ impl Audits {
     pub(in crate::engine) async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
         let audited = self.auditor.audit(may_be_impossible).await;
         self.found().map_or(audited, Err)
+    }
+
+    /// Returns the warning of a run in which an audit has missed its time limit.
+    pub(in crate::engine) fn late_warning(&self) -> Option<String> {
+        self.auditor.timing.was_late.load(Ordering::Relaxed).then(|| {
+            format!(
+                "a search for connections that bypass the network faults was abandoned after {} s; stop other work on this machine, or lower `--rate`",
+                LIMIT.as_secs()
+            )
+        })
+    }
+
+    /// Returns a note if every audit has missed its time limit.
+    pub(in crate::engine) fn limit_note(&self) -> Option<LimitNote> {
+        let Timing { has_passed, was_late } = &*self.auditor.timing;
+        let is_unaudited = was_late.load(Ordering::Relaxed) && !has_passed.load(Ordering::Relaxed);
+        let detail = "no search for direct connections between nodes ended in time";
+        is_unaudited.then(|| LimitNote::of_run(Limit::SlowAudit, detail))
     }
 
     /// Keeps the run from being judged, now and later, as a bypass would.
@@ -104,21 +138,32 @@ pub(in crate::engine) fn with_final_audit(
 impl Auditor {
     /// Runs one audit, and records its result. If it `may_be_impossible`, only a bypass is an error.
     async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
-        let auditing = self.deployment.spawn_blocking(Deployment::audit);
-        let finished = match tokio::time::timeout(LIMIT, auditing).await {
-            Ok(joined) => joined.map_err(|error| format!("the bypass audit failed: {error}")),
-            Err(_) => Err(format!("the bypass audit took longer than {} s", LIMIT.as_secs())),
+        let auditing = async {
+            let turn = Arc::clone(&self.turn).lock_owned().await;
+            let audit = move |deployment: &Deployment| {
+                let _turn = turn;
+                deployment.audit()
+            };
+            self.deployment.spawn_blocking(audit).await
         };
-        let is_bypass = matches!(finished, Ok(Err(DeployError::Bypassed(_))));
+        let finished = tokio::time::timeout(LIMIT, auditing).await;
+
+        let is_bypass = matches!(finished, Ok(Ok(Err(DeployError::Bypassed(_)))));
         let failure = match finished {
-            Ok(Ok(sockets)) => {
+            Ok(Ok(Ok(sockets))) => {
+                self.timing.has_passed.store(true, Ordering::Relaxed);
                 let callers = self.deployment.callers();
                 self.journal.record(Observed::Audit { sockets, callers });
                 return Ok(());
             }
-            Ok(Err(audit_error)) => Failure::from(audit_error),
-            Err(why_unfinished) => Failure::environment(why_unfinished),
+            Ok(Ok(Err(audit_error))) => Failure::from(audit_error),
+            Ok(Err(panic)) => Failure::environment(format!("the bypass audit failed: {panic}")),
+            Err(_) => {
+                self.timing.was_late.store(true, Ordering::Relaxed);
+                return Ok(());
+            }
         };
+
         // A lost host explains the failure better than the audit's own error.
         let failure = self.deployment.host_loss().unwrap_or(failure);
         if may_be_impossible && !is_bypass {
@@ -155,7 +200,7 @@ mod tests {
         let found = watch::Sender::new(None);
         let bypass = Failure::environment("n1 reaches n2");
         keep_first(&found, &bypass);
-        keep_first(&found, &Failure::environment("the audit took too long"));
+        keep_first(&found, &Failure::environment("a host is lost"));
         assert_eq!(*found.borrow(), Some(bypass));
     }
 

@@ -1,11 +1,11 @@
 //! Writes down each limit of the harness as soon as the run touches it, so that a killed run keeps it.
 
+use super::memory::MemoryWatch;
 use parking_lot::Mutex;
+use records::RunFolder;
 use records::disks::{self, DiskNote};
-use records::limits::{Limit, LimitNote};
+use records::limits::LimitNote;
 use records::values::exit::Failure;
-use records::values::exit_status::ExitStatus;
-use records::{ExitCause, RunFolder};
 use runner::deployment::Deployment;
 use std::io;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Connections last longer and cost more to find, so only one of so many polls looks for them.
-const POLLS_PER_SOCKET_SEARCH: u64 = 10;
+/// Connections and processes last longer and cost more to find, so only one of so many polls looks for them.
+const POLLS_PER_SEARCH: u64 = 10;
 
 /// Polls the deployment until it is finished or dropped.
 pub(in crate::engine) struct LimitWatch {
@@ -25,8 +25,9 @@ pub(in crate::engine) struct LimitWatch {
 struct LimitLog {
     folder: RunFolder,
     polls: u64,
-    /// How many processes the kernel had killed for lack of memory when the run began.
-    earlier_kills: Option<u64>,
+    memory: Option<MemoryWatch>,
+    /// The notes that wait to be written.
+    pending: Vec<LimitNote>,
     written: Vec<LimitNote>,
     /// The notes of the disks, from which `disks.json` is written.
     disks: Vec<DiskNote>,
@@ -43,7 +44,8 @@ impl LimitWatch {
         let log = LimitLog {
             folder,
             polls: 0,
-            earlier_kills: memory_kills(),
+            memory: MemoryWatch::start(&deployment),
+            pending: Vec::new(),
             written: Vec::new(),
             disks: Vec::new(),
         };
@@ -60,12 +62,14 @@ impl LimitWatch {
         Ok(Self { log, task })
     }
 
-    /// Polls for the last time, and returns the notes of the disks.
+    /// Polls for the last time, writes the `further` note, and returns the notes of the disks.
     pub(in crate::engine) async fn finish(
         &self,
         deployment: &Deployment,
+        further: Option<LimitNote>,
     ) -> Result<Vec<DiskNote>, Failure> {
         self.task.abort();
+        self.log.lock().pending.extend(further);
         poll(deployment, Arc::clone(&self.log)).await.map_err(|error| {
             Failure::environment(format!("the run folder cannot be written: {error}"))
         })?;
@@ -80,34 +84,24 @@ impl Drop for LimitWatch {
 }
 
 impl LimitLog {
-    /// Writes a note for each limit that the run has touched for the first time.
+    /// Writes a note for each kill, and for each other limit that the run has touched for the first time.
     fn poll(&mut self, deployment: &Deployment) -> io::Result<()> {
+        let searches = self.polls.is_multiple_of(POLLS_PER_SEARCH);
         self.polls += 1;
-        if self.polls.is_multiple_of(POLLS_PER_SOCKET_SEARCH)
-            && let Some(note) = deployment.unix_connection()
-        {
-            self.add(note)?;
-        }
-        for exit in deployment.exits() {
-            // A shell reports the signal of its child by a code.
-            let is_killed =
-                [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)]
-                    .contains(&exit.status);
-            if is_killed
-                && exit.cause == ExitCause::Unexplained
-                && memory_kills() > self.earlier_kills
-            {
-                let detail = format!(
-                    "the kernel has killed a process for lack of memory, probably {}",
-                    exit.node
-                );
-                self.add(LimitNote {
-                    time: exit.at,
-                    node: Some(exit.node),
-                    limit: Limit::OutOfMemory,
-                    detail,
-                })?;
+
+        if let Some(memory) = &mut self.memory {
+            self.pending.extend(memory.poll(deployment));
+            if searches {
+                memory.add_processes(deployment);
             }
+        }
+        while let Some(note) = self.pending.first() {
+            note.append_to(&self.folder.limits())?;
+            self.pending.remove(0);
+        }
+
+        if searches && let Some(note) = deployment.unix_connection() {
+            self.add(note)?;
         }
         if !has_disks(deployment) {
             return Ok(());
@@ -140,12 +134,6 @@ impl LimitLog {
 
 async fn poll(deployment: &Deployment, log: Arc<Mutex<LimitLog>>) -> io::Result<()> {
     deployment.spawn_blocking(move |deployment| log.lock().poll(deployment)).await?
-}
-
-/// Returns how many processes the kernel has killed for lack of memory since it started.
-fn memory_kills() -> Option<u64> {
-    let counters = std::fs::read_to_string("/proc/vmstat").ok()?;
-    counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 fn has_disks(deployment: &Deployment) -> bool {

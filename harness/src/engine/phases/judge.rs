@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real. A
-/// crash is a violation even before the first operation. If there is no violation, returns the failure. If nodes may
+/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real.
+/// If there is no violation, returns the failure. If nodes may
 /// have bypassed the proxies, nothing is judged.
 pub(in crate::engine) async fn judge(
     run: &mut RunContext<'_>,

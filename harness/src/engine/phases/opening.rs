@@ -3,6 +3,9 @@
 //! Open ports do not mean that a server serves. For a system from a file, the run therefore repeats the set-up command
 //! until it succeeds, and then a write and a read. Only then does it wait for a leader, because some systems have none
 //! before. Each step may take the file's `start_limit`, shows what it is waiting for, and ends when a node dies.
+//!
+//! A crash is a finding only in a run in which some node has served. Otherwise the machine or the system's file is as
+//! likely to be at fault as the server, and the run is an error.
 
 use crate::engine::context::RunContext;
 use crate::engine::monitors::leadership::{LeadershipWatch, election_hint};
@@ -38,7 +41,6 @@ const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 
 /// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
 pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
-    run.deployment.check_first_start()?;
     run.enter(Phase::Elect);
     let run = &*run;
     let system = run.deployment.tested_system();
@@ -90,6 +92,29 @@ pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs
     let may_be_impossible = false;
     run.audits.audit(may_be_impossible).await?;
     Ok(programs)
+}
+
+/// Returns the error of a run in which a node has crashed, and no node has ever served. `failure` has ended the run.
+pub(in crate::engine) fn failed_start(
+    run: &RunContext<'_>,
+    failure: Option<&Failure>,
+) -> Option<Failure> {
+    let has_served = if run.load.has_history() {
+        run.worker_context.recorder.counts().values().any(|count| count.ok > 0)
+    } else {
+        // The user's programs do not say whether a node has answered them.
+        run.has_opened
+    };
+    if has_served {
+        return None;
+    }
+
+    let crash = Failure::from(run.deployment.first_crash()?);
+    Some(match failure {
+        None => crash,
+        Some(failure) if failure.details.is_empty() => failure.clone().details(crash.details),
+        Some(failure) => failure.clone(),
+    })
 }
 
 /// Fails unless the client of the workload `api` offers what the scripts of the schedule ask for.

@@ -137,6 +137,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
         nemesis_hooks,
         audits,
         signals,
+        has_opened: false,
         sampler,
         stamper,
         companion,

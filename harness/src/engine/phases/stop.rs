@@ -76,9 +76,10 @@ fn write_clients(run: &RunContext<'_>) {
     }
 }
 
-/// Notes the last limits. Warns of the calls that failed only because the disks are simulated.
+/// Notes the last limits. Warns of slow audits, and of the calls that failed only because the disks are simulated.
 async fn finish_limits(run: &RunContext<'_>) -> Result<(), Failure> {
-    let notes = run.limits.finish(&run.deployment).await?;
+    run.audits.late_warning().into_iter().for_each(|warning| run.warn(warning));
+    let notes = run.limits.finish(&run.deployment, run.audits.limit_note()).await?;
     let refusals = notes.iter().filter(|note| note.limitation.is_refusal());
     refusals.for_each(|note| run.warn(note.to_string()));
     Ok(())

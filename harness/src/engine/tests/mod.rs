@@ -6,6 +6,7 @@ mod coverage;
 mod damage;
 mod explanations;
 mod inquiries;
+mod machine;
 mod overload;
 mod recovery;
 mod replicas;

@@ -10,6 +10,7 @@ use crate::exact::record::Stop;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sys::prctl;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -32,6 +33,8 @@ const WAKE_NANOS: u64 = 200_000;
 const TIMER_SLACK_NANOS: u64 = 1_000_000;
 /// The nice values that threads get. The most favoured thread gets about six times the share of the least.
 const NICE_VALUES: Range<u64> = 0..9;
+/// The hard limit on open files. The kernel begins with 4,096, which a large run exceeds.
+const OPEN_FILES_LIMIT: u64 = 1 << 20;
 /// How often the newest process id is read, in ticks.
 const PID_TICKS: u64 = 32;
 
@@ -98,6 +101,8 @@ fn prepare() -> io::Result<()> {
         .map_err(|error| io::Error::other(format!("cannot load {}: {error}", path.display())))?;
     }
 
+    let (soft_limit, _) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, soft_limit, OPEN_FILES_LIMIT)?;
     nix::unistd::sethostname("exact")?;
     fs::create_dir(channel::RUN)?;
     start_loopback()

@@ -2,11 +2,12 @@
 //!
 //! The kernel starts the harness as its first process (`init`), which starts it again for the run (`execute_job`). At
 //! the end, the first process hands the run folder to the host (`handover`), after `--stop-at` with core files
-//! (`core_file`).
+//! (`core_file`). During the run, `instructions` watches for what the emulated processor cannot execute.
 
 mod core_file;
 mod handover;
 mod init;
+mod instructions;
 
 use super::channel::{self, Channel, GuestOutcome, Job, Word};
 use super::screen::console_line;
@@ -56,8 +57,13 @@ fn execute_job(Job { mut plan, setup, .. }: Job, channel: &Channel) -> Result<Ex
     let folder = RunFolder::at(Path::new(channel::RUN));
     let signals = Signals::listen()?;
     // The clock of the run starts a moment later, so a stop is never late.
-    channel.set(Word::Origin, wall_clock_ns());
-    Ok(engine::execute(&plan, &folder, &options, Arc::new(ConsoleSink), &signals)?.exit)
+    let origin_ns = wall_clock_ns();
+    channel.set(Word::Origin, origin_ns);
+    let hints = instructions::watch(&folder, origin_ns)
+        .map_err(|error| Failure::environment(format!("cannot read the kernel's log: {error}")))?;
+
+    let ended = engine::execute(&plan, &folder, &options, Arc::new(ConsoleSink), &signals);
+    ended.map(|result| result.exit).map_err(|failure| hints.try_iter().fold(failure, Failure::hint))
 }
 
 /// Nothing sets the wall clock of the machine, so it is as steady as the clock of the run.

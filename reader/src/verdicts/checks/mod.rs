@@ -97,7 +97,7 @@ fn raft(evidence: &Evidence<'_>) -> Option<Check> {
 fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let mut check = evidence.further.failed_calls.add_to(crashes::crashes(&evidence.facts));
-    limits::doubt_memory_kills(&mut check, evidence);
+    limits::doubt_kills(&mut check, evidence);
     check.hints.extend(crashes::order_hint(&evidence.facts, &plan.kinds));
     check.add_doubts(panics::doubts(evidence));
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))

@@ -235,8 +235,8 @@ pub(crate) fn judge_run(
     Ok(CheckOutput { recorded, document, orders })
 }
 
-/// Returns an error document if the run must not be judged: nodes bypassed the proxies, or the audit could not rule
-/// that out. Even a violation in such a run proves nothing.
+/// Returns an error document if the run must not be judged: nodes bypassed the proxies, the audit could not rule
+/// that out, or a node crashed and none ever served. Even a violation in such a run proves nothing.
 fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
     let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
         Observed::Unaudited { text } => Some(text),

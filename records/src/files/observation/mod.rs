@@ -305,8 +305,8 @@ pub enum Observed {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         callers: Option<CallerStats>,
     },
-    /// An audit found a connection that bypasses the proxies, or could not be done. The run must
-    /// then not be judged.
+    /// An audit found a connection that bypasses the proxies, or could not be done; or a node
+    /// crashed, and none has ever served. The run must then not be judged.
     Unaudited {
         /// What the audit found.
         text: String,

@@ -3,7 +3,9 @@
 
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
-use super::logs::{ProcessOutput, crash_lines, exit_lines, has_lasting_error, has_left_processes};
+use super::logs::{
+    ProcessOutput, crash_lines, exit_lines, has_lasting_error, has_left_processes, start_lines,
+};
 use super::node_process::NodeProcess;
 use history::{Nanos, NodeId};
 use records::ExitCause;
@@ -190,6 +192,12 @@ impl ProcessLog {
         exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
     }
 
+    /// Returns the lines to show if the node's last process has failed to start.
+    pub(super) fn start_lines(&self, node: NodeId) -> Vec<String> {
+        let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
+        start_lines(ProcessOutput { log, start: *start, token: &self.token })
+    }
+
     /// Returns the lines that are recorded of an exit, without an error of the start that the process has survived.
     fn final_lines(&self, node: NodeId, state: &NodeState) -> Vec<String> {
         let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
@@ -271,6 +279,15 @@ impl ProcessLog {
         } else if !is_permitted && self.leaving.remove(&node) {
             self.forget_intent(node, Intent::Leave);
         }
+    }
+
+    /// Returns whether a process runs, and the harness has done nothing to end it.
+    pub(super) fn is_left_running(&self, process: NodeProcess) -> bool {
+        let only_permits =
+            |intent: &Intent| matches!(intent, Intent::PermitExit | Intent::PermitAbort);
+        self.nodes.get(&process.node).is_some_and(|state| {
+            state.pid == Some(process.pid) && state.intents.iter().all(only_permits)
+        })
     }
 
     pub(super) fn may_exit(&self, node: NodeId) -> bool {

@@ -6,7 +6,7 @@
 //! | `preparation` | what happens before a node's first start: its folder, its files, a command |
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
 //! | `background` | a command that leaves its server behind and ends |
-//! | `panics` | a node that panics, and neither ends nor becomes ready |
+//! | `panics` | a node that crashes before any has served, even if it does not end |
 //! | `restart` | later starts, and how long they may take |
 //! | `service` | the order of kinds, and nodes that exit in order to be started again |
 //! | `sandbox` | a second server for a node, on a crash state |
@@ -29,7 +29,7 @@ pub(super) use snapshot_interval::SnapshotIntervals;
 use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
-use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, Settings};
+use super::{Clock, DeployError, Deployment, Inner, NodeProcess, Settings};
 use faults::disk::{StateCommand, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -208,7 +208,7 @@ impl Inner {
     fn not_ready(&self, node: NodeId, reason: String) -> DeployError {
         tracing::debug!(%node, %reason, "a node is not ready");
         let log = self.log(node).map(Path::to_owned).unwrap_or_default();
-        let log_lines = self.process_log.lock().exit_lines(node, LOG_LINES);
+        let log_lines = self.process_log.lock().start_lines(node);
         let is_in_background = self.process_log.lock().in_background().contains(&node);
         let (reason, advice) = if is_in_background && self.settings.system.lifecycle().is_some() {
             (background::REASON.to_owned(), Some(background::ADVICE.to_owned()))

@@ -1,7 +1,8 @@
-//! Ends the wait for a start when a node has panicked. A process can outlive the panic of a thread, and never serve.
+//! Finds the crashes that end a start. Exits are not all of them: a process can outlive the panic of a thread, and never serve.
 
-use crate::{DeployError, Deployment, Inner, logs};
+use crate::{DeployError, Deployment, Inner, NodeExit, logs};
 use history::NodeId;
+use records::ExitCause;
 use records::fatal_error::{Uncaught, uncaught};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -10,9 +11,16 @@ use tokio::time::Instant;
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Deployment {
-    /// Fails if a panic has ended the first start. The deployment exists even then, so that the panic is judged.
-    pub fn check_first_start(&self) -> Result<(), DeployError> {
-        self.inner.services.lock().start_error.take().map_or(Ok(()), Err)
+    /// Describes the first exit that the harness has not caused, or else the first panic. This is the error of a run
+    /// in which no node has served.
+    pub fn first_crash(&self) -> Option<DeployError> {
+        let is_crash =
+            |exit: &NodeExit| matches!(exit.cause, ExitCause::Unexplained | ExitCause::NotReady);
+        let (node, reason) = match self.exits().into_iter().find(is_crash) {
+            Some(exit) => (exit.node, format!("exited ({})", exit.status)),
+            None => (self.panics().first()?.node, "crashed".to_owned()),
+        };
+        Some(self.inner.not_ready(node, format!("{reason}, and no node has ever served")))
     }
 
     /// Fails if a running node has logged a panic. `searched` is when the wait began, or this last searched the logs.
@@ -38,7 +46,7 @@ impl Inner {
         }
     }
 
-    pub(super) fn has_panicked(&self, node: NodeId) -> bool {
+    fn has_panicked(&self, node: NodeId) -> bool {
         let process_log = self.process_log.lock();
         // A bad disk is a valid reason to abort, and a wrapper may start the server again.
         if process_log.had_bad_disk(node) || process_log.pid(node).is_none() {

@@ -24,8 +24,6 @@ pub(super) const EARLY_RESTART_LIMIT: usize = 5;
 pub(crate) struct Services {
     restarted: BTreeMap<NodeId, Restarts>,
     given_up: BTreeSet<NodeId>,
-    /// The error of a first start that a panic has ended.
-    pub(super) start_error: Option<DeployError>,
 }
 
 /// Restarts of one node in a row.
@@ -62,10 +60,11 @@ impl Deployment {
             exit.cause != ExitCause::Permitted || self.inner.has_exited_too_often(exit.node)
         })?;
         let reason = format!("exited before the work began ({})", exit.status);
+        let log_lines = self.inner.process_log.lock().start_lines(exit.node);
         let error = DeployError::NotReady {
             node: exit.node,
             reason,
-            log_lines: self.log_tail(exit.node),
+            log_lines,
             log: self.inner.log(exit.node).ok()?.to_owned(),
             advice: self.inner.service_advice(exit.node),
         };
@@ -127,7 +126,7 @@ impl Inner {
             for node in next {
                 processes.push(self.spawn_first(node)?);
             }
-            if waiting.is_empty() || self.services.lock().start_error.is_some() {
+            if waiting.is_empty() {
                 return Ok(processes);
             }
             // Wait until the started nodes are ready, which lets further nodes start.
@@ -150,11 +149,6 @@ impl Inner {
             let DeployError::NotReady { node, ref mut advice, .. } = error else {
                 return Err(error);
             };
-            // A panic is not returned here. `check_first_start` reports it later.
-            if self.settings.system.lifecycle().is_some() && self.has_panicked(node) {
-                self.services.lock().start_error = Some(error);
-                break;
-            }
 
             let awaits_restart = self.process_log.lock().awaits_restart(node);
             if !awaits_restart || self.has_exited_too_often(node) {

@@ -83,13 +83,13 @@ fn listening_inodes(pid: Pid, table: &str) -> impl Iterator<Item = String> + use
 }
 
 /// A pidfd, which tells when and how a process has ended.
-pub(super) struct ExitWatch {
+pub(crate) struct ExitWatch {
     pid: Pid,
     fd: OwnedFd,
 }
 
 impl ExitWatch {
-    pub(super) fn open(pid: Pid) -> Option<Self> {
+    pub(crate) fn open(pid: Pid) -> Option<Self> {
         // SAFETY: the call takes only integers.
         let fd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid.as_raw(), 0) };
         let fd = i32::try_from(fd).ok().filter(|fd| *fd >= 0)?;
@@ -97,12 +97,12 @@ impl ExitWatch {
         Some(Self { pid, fd: unsafe { OwnedFd::from_raw_fd(fd) } })
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         poll(&mut [PollFd::new(self.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO) == Ok(1)
     }
 
     /// Returns the status of the ended process. Before Linux 6.15, it is lost once the parent has reaped the process.
-    pub(super) fn status(&self) -> Option<ExitStatus> {
+    pub(crate) fn status(&self) -> Option<ExitStatus> {
         let before_reaping = ProcessStat::read(self.pid).and_then(|stat| stat.wait_status);
         let status = self.reaped_status().or(before_reaping)?;
         Some(if libc::WIFSIGNALED(status) {

@@ -39,11 +39,13 @@ mod inspection;
 mod log;
 mod members;
 mod message;
+pub mod open_files;
 mod process;
 mod stop_schedule;
 mod tree;
 mod workplace;
 
+pub(super) use inspection::ExitWatch;
 pub(super) use members::{SERVER_REPLACED, STATUS_LOST};
 pub(crate) use message::NamespacePaths;
 pub(crate) use message::Surroundings;
@@ -241,8 +243,9 @@ impl Supervisor {
     }
 
     /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`. It masks
-    /// the known secrets in all logs.
+    /// the known secrets in all logs. Its nodes inherit a raised limit on open files.
     pub fn start_own(is_embedded: bool, mounts: Option<Mounts>) -> Result<Self, SupervisorError> {
+        open_files::raise_limit();
         let name = if is_embedded { EMBEDDED_NAME } else { PROGRAM_NAME };
         let supervisor = Self::start_process(Path::new(OWN_PROGRAM), name, mounts)?;
         // Each secret has its own request, because requests are short.

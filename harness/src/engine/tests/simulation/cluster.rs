@@ -67,6 +67,8 @@ type Replies = Box<dyn Fn(&Call) -> Reply + Send>;
 pub(super) struct Behaviour {
     pub(super) reply: Option<Replies>,
     pub(super) restart_time: Duration,
+    /// How many of the next audits take too long.
+    pub(super) slow_audits: u32,
     pub(super) first_candidates: &'static [u16],
     pub(super) loses_writes: bool,
     pub(super) prints_digests: bool,

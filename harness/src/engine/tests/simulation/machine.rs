@@ -17,6 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Just above the time limit of an audit.
+const SLOW_AUDIT_TIME: Duration = Duration::from_secs(16);
+
 fn address(node: NodeId) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, node.0).into()
 }
@@ -98,6 +101,10 @@ impl Launcher for Cluster {
         running: &dyn Fn() -> BTreeMap<NodeId, i32>,
         _: Option<&Namespaces>,
     ) -> Result<usize, DeployError> {
+        if self.lock().behaviour.slow_audits > 0 {
+            self.lock().behaviour.slow_audits -= 1;
+            RunClock::block_for(SLOW_AUDIT_TIME);
+        }
         Ok(running().len())
     }
 }

@@ -110,6 +110,12 @@ impl Simulation {
         self
     }
 
+    /// Makes the first `count` audits miss their time limit.
+    pub(super) fn with_slow_audits(mut self, count: u32) -> Self {
+        self.behaviour.slow_audits = count;
+        self
+    }
+
     /// Makes the cluster lose its data whenever a node restarts.
     pub(super) fn losing_writes(mut self) -> Self {
         self.behaviour.loses_writes = true;

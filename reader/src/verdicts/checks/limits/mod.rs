@@ -45,6 +45,7 @@ const SIGNAL_REPORTS: [&str; 14] = [
     "terminated",
 ];
 const MORE_MEMORY: &str = "give the machine more memory, or use fewer `--nodes` or `--jobs`";
+const OLDER_PROCESSOR: &str = "build the program for x86-64-v3 or older, or run without `--exact`";
 const USE_REAL_DISK: &str =
     "a run without disk faults, such as `--faults kill`, uses the real disk";
 const ADD_FILES: &str = "name the missing files with `--exact-files`";
@@ -97,9 +98,14 @@ const RULES: &[Rule] = &[
         remedy: ADD_FILES,
     },
     Rule {
+        sign: Sign::Noted(Limit::IllegalInstruction),
+        effect: Effect::Causes(|_| true),
+        remedy: OLDER_PROCESSOR,
+    },
+    Rule {
         sign: Sign::Found(missing_instruction),
         effect: Effect::Causes(|_| true),
-        remedy: "build the program for x86-64-v3 or older, or run without `--exact`",
+        remedy: OLDER_PROCESSOR,
     },
     Rule {
         sign: Sign::Found(removed_wal),
@@ -135,6 +141,14 @@ const RULES: &[Rule] = &[
         sign: Sign::Noted(Limit::UnixSocket),
         effect: Effect::Hides(has_network_faults, "which no fault of the network reaches"),
         remedy: "let the nodes call each other at their addresses",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::SlowAudit),
+        effect: Effect::Hides(
+            has_network_faults,
+            "so the faults of the network may have missed some",
+        ),
+        remedy: "stop other work on this machine, or lower `--rate`",
     },
 ];
 
@@ -202,11 +216,17 @@ pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Che
     RULES.iter().fold(check, |check, rule| rule.apply(check, evidence))
 }
 
-/// Replaces by a doubt each crash that was a kill for lack of memory.
-pub(super) fn doubt_memory_kills(crashes: &mut Check, evidence: &Evidence<'_>) {
-    for note in evidence.further.limits.iter().filter(|note| note.limit == Limit::OutOfMemory) {
+/// Adds a doubt for each process that the machine has killed, even if its node went on. If the node ended, the doubt
+/// replaces that crash.
+pub(super) fn doubt_kills(crashes: &mut Check, evidence: &Evidence<'_>) {
+    for note in &evidence.further.limits {
+        let remedy = match note.limit {
+            Limit::OutOfMemory => MORE_MEMORY,
+            Limit::IllegalInstruction => OLDER_PROCESSOR,
+            _ => continue,
+        };
         crashes.findings.retain(|finding| finding.time != Some(note.time));
-        crashes.add_doubt(Doubt::suspicious(&note.detail, MORE_MEMORY));
+        crashes.add_doubt(Doubt::suspicious(&note.detail, remedy));
     }
 }
 
@@ -383,7 +403,8 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     lacks.then(|| Contact::at(Nanos(0), "the machine lacked files"))
 }
 
-/// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
+/// Finds an illegal instruction that the kernel of an emulated machine has not noted. If a program handles the signal,
+/// only its log shows it.
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));

@@ -73,6 +73,10 @@ fn a_limit_excuses_only_later_failures_that_it_can_cause() {
         (of_run(Limit::Emulated), "SIGILL", [true, true]),
         (of_run(Limit::Emulated), "SIGSEGV", [false, false]),
         (None, "SIGILL", [false, false]),
+        // Behind a silent wrapper, only the kernel tells of the instruction.
+        (of_run(Limit::IllegalInstruction), "", [true, true]),
+        // A slow audit is no excuse for anything.
+        (of_run(Limit::SlowAudit), "", [false, false]),
     ] {
         let observations = &[exit(ExitCause::Unexplained, line)];
         let facts = Facts { observations, ..Facts::of(&history) };
@@ -233,7 +237,23 @@ fn a_kill_for_lack_of_memory_is_no_crash_even_after_one() {
         &FurtherRecords { limits: vec![note(Limit::OutOfMemory, 1, 9)], ..Default::default() };
 
     let mut check = crate::verdicts::checks::crashes::crashes(&facts);
-    doubt_memory_kills(&mut check, &Evidence { further, ..Evidence::of(facts) });
+    doubt_kills(&mut check, &Evidence { further, ..Evidence::of(facts) });
     assert_eq!(Vec::from_iter(check.findings.iter().map(|finding| finding.time)), [Some(at(5))]);
     assert_eq!(check.doubts.last().unwrap().remedy, MORE_MEMORY);
+}
+
+#[test]
+fn a_kill_by_the_machine_is_a_doubt_although_the_node_went_on() {
+    let history = history();
+    for (limit, verdict) in [
+        (Limit::OutOfMemory, Verdict::Unknown),
+        (Limit::IllegalInstruction, Verdict::Unknown),
+        // This note only says where the run took place.
+        (Limit::Emulated, Verdict::Valid),
+    ] {
+        let further = &FurtherRecords { limits: vec![note(limit, 1, 4)], ..Default::default() };
+        let mut check = Check::passed(CheckName::Crashes, "");
+        doubt_kills(&mut check, &Evidence { further, ..Evidence::of(Facts::of(&history)) });
+        assert_eq!(check.verdict(), verdict, "{limit:?}");
+    }
 }
