@@ -18,9 +18,9 @@ const KEYS: [&str; 4] = [
 ];
 /// What looks like data, but tells errors apart: a mangled function, and the number of an error.
 const CODES: &str = r"_Z\w+|\b(?i:errno|code|status|signal|os error)[ =:]{1,2}[0-9]{1,3}\b";
-const OTHER_DATA: [&str; 8] = [
-    // Which values are masked depends on the environment of the run.
-    r"\[masked [^\]]*\]",
+/// Which values are masked depends on the environment of the run.
+const MASK: &str = r"\[masked [^\]]*\]";
+const OTHER_DATA: [&str; 7] = [
     r"\b(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun|AM|PM)\b",
     // These are the folders of an absolute path, and those of a long relative one.
     r#"\B\.{0,2}/[^\s"'`]*/|[\w.-]+/(?:[\w.@-]+/)+"#,
@@ -41,7 +41,10 @@ fn compile(pattern: &str) -> Regex {
 
 pub(super) fn without_keys(text: &str) -> String {
     static KEY: LazyLock<Regex> = LazyLock::new(|| compile(&KEYS.join("|")));
-    String::from_utf8_lossy(&KEY.replace_all(text.as_bytes(), DATA.as_bytes())).into_owned()
+    static MASKED: LazyLock<Regex> = LazyLock::new(|| compile(MASK));
+    // A mask has a space, at which the name of a key would end.
+    let text = MASKED.replace_all(text.as_bytes(), DATA.as_bytes());
+    String::from_utf8_lossy(&KEY.replace_all(&text, DATA.as_bytes())).into_owned()
 }
 
 /// Go has two words for a file that is cut off, depending on where.
@@ -115,6 +118,7 @@ mod tests {
             ("no lease for key alpha", "no lease for key user:42", "keys"),
             ("key \"alpha\" expired", "key \"omega\" expired", "quoted keys"),
             ("bad build 3c89a1c3", "bad build [masked BUILD]", "masks"),
+            ("no lease for key alpha", "no lease for key [masked TENANT]", "a masked key"),
             ("voters [1, 2]", "voters [1, 2, 3]", "the length of a list"),
         ] {
             assert_eq!(shape(one), shape(other), "{why}");

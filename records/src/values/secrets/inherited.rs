@@ -4,14 +4,15 @@
 //! text, such as `staging` or the title of a commit. A server may print the same text by chance, even in the trace of a
 //! crash, which checks read. So the shape of a value decides its [`Scope`].
 
-use super::finder::{Finder, lines_within_limit};
-use super::{Scope, Secret, Secrets, is_number, random};
+use super::finder::{Finder, is_about_secret, lines_within_limit};
+use super::{RARE_BYTES, Scope, Secret, Secrets, is_number, random};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The variables that hold no secret.
 const HARMLESS: &str = "PATH HOME PWD OLDPWD TMPDIR SHELL _ USER LOGNAME HOSTNAME TERM COLORTERM TZ LANG LANGUAGE \
-    LC_ALL LD_LIBRARY_PATH RUST_BACKTRACE RUST_LOG GITHUB_SHA CI_COMMIT_SHA";
+    LC_ALL LD_LIBRARY_PATH RUST_BACKTRACE RUST_LOG GITHUB_SHA GITHUB_JOB GITHUB_REF_NAME CI_COMMIT_SHA CI_JOB_NAME \
+    CI_COMMIT_REF_NAME";
 /// A shorter value is never masked.
 const SHORTEST_BYTES: usize = 4;
 /// The length from which a word with a digit or a symbol may be a password.
@@ -33,7 +34,9 @@ pub(super) fn find(variables: &BTreeMap<String, String>) -> Secrets {
     let stated = BTreeSet::from_iter(all.iter().map(|secret| secret.value.clone()));
     let ordinary = Finder::new(&[]);
     for (name, value) in private {
-        for (piece, scope) in BTreeSet::from_iter(lines_within_limit(value).flat_map(pieces)) {
+        let lines = lines_within_limit(value).enumerate();
+        let pieces = lines.flat_map(|(number, line)| pieces(line, is_suspect(name, number, line)));
+        for (piece, scope) in BTreeSet::from_iter(pieces) {
             let is_trivial = piece.len() < SHORTEST_BYTES || ordinary.is_ordinary_word(piece);
             let is_public = public.iter().any(|text| text.contains(piece));
             if !is_trivial && !is_public && !stated.contains(piece) {
@@ -54,11 +57,18 @@ fn is_existing_path(value: &str) -> bool {
     paths.clone().all(Path::is_absolute) && paths.any(Path::exists)
 }
 
+/// Returns whether a line of a value may be a password. The lines count from 0.
+fn is_suspect(name: &str, number: usize, line: &str) -> bool {
+    // No name precedes a later line, such as one of several recovery codes.
+    let is_later_word = number > 0 && line.len() >= RARE_BYTES && !line.contains(' ');
+    is_about_secret(name) || is_later_word || may_be_password(line)
+}
+
 /// Returns what is masked of one line of a value: the line, and each random word in it.
-fn pieces(line: &str) -> Vec<(&str, Scope)> {
+fn pieces(line: &str, is_suspect: bool) -> Vec<(&str, Scope)> {
     let mut pieces = Vec::from_iter(random::words(line).map(|word| (word, Scope::Random)));
     match pieces[..] {
-        [] if !may_be_password(line) => pieces.push((line, Scope::AfterName)),
+        [] if !is_suspect => pieces.push((line, Scope::AfterName)),
         [(word, _)] if word == line => {}
         _ => pieces.push((line, Scope::Alone)),
     }
@@ -68,7 +78,9 @@ fn pieces(line: &str) -> Vec<(&str, Scope)> {
 /// Returns whether a value looks like `hunter2` or `grey-wolf-at-night`, and not like prose or a name in source code.
 fn may_be_password(value: &str) -> bool {
     let is_symbol = |c: char| SYMBOLS.contains(c);
-    if !value.chars().all(|c| c.is_alphanumeric() || is_symbol(c) || "-_".contains(c)) {
+    // Without a symbol, a dot or a slash rather belongs to a version, a host or a path.
+    let joiners = if value.contains(is_symbol) { "-_.,/" } else { "-_" };
+    if !value.chars().all(|c| c.is_alphanumeric() || is_symbol(c) || joiners.contains(c)) {
         return false;
     }
 

@@ -325,6 +325,8 @@ fn an_inherited_value_is_masked_where_it_is_no_coincidence() {
         ("hunter2", "bad hunter2.", "bad [masked A]."),
         ("grey-wolf-at-night", "'grey-wolf-at-night'", "'[masked A]'"),
         ("python3", "/usr/lib/python3.11/os.py python3.11", "/usr/lib/python3.11/os.py python3.11"),
+        ("Winter.2027!", "as Winter.2027! at", "as [masked A] at"),
+        ("4821-9930\n7710-2284", "A=4821-9930\n7710-2284", "A=[masked A]\n[masked A]"),
         // Ordinary text is masked only after the name.
         ("swordfish", "A=swordfish, 'A': 'swordfish'", "A=[masked A], 'A': '[masked A]'"),
         ("grey wolf", "A=grey%20wolf", "A=[masked A]"),
@@ -335,6 +337,13 @@ fn an_inherited_value_is_masked_where_it_is_no_coincidence() {
         inherited("A", value).mask(&mut text);
         assert_eq!(text, expected, "{value}");
     }
+}
+
+#[test]
+fn a_name_that_hints_at_a_secret_makes_a_plain_word_a_password() {
+    let mut text = "login as app with swordfish".to_owned();
+    inherited("DB_PASS_TEST", "swordfish").mask(&mut text);
+    assert_eq!(text, "login as app with [masked DB_PASS_TEST]");
 }
 
 #[test]
