@@ -5,8 +5,8 @@
 //! they are coalesced into one further audit. Every audit adds a line to `cluster.jsonl`. The first bypass that is
 //! found ends the run, and the run is never judged, because its partitions did not separate the nodes.
 //!
-//! An audit that misses its time limit has found nothing, so the run goes on and is judged. If no audit of the run ends
-//! in time, its network faults are in doubt.
+//! The run does not wait for an audit that misses its time limit, but a bypass that it finds later still counts. If no
+//! audit of the run ends in time, its network faults are in doubt.
 //!
 //! An audit also needs an answer from every host. The same therefore holds for a lost host, whose nodes have failed in
 //! a way that the system never claimed to survive.
@@ -41,6 +41,12 @@ struct Auditor {
     /// An audit holds this lock even past its time limit, so that slow audits do not pile up.
     turn: Arc<Mutex<()>>,
     timing: Arc<Timing>,
+}
+
+enum AuditError {
+    /// The audit has found a bypass, and has recorded it.
+    Recorded(Failure),
+    Impossible(DeployError),
 }
 
 /// Whether any audit has ended in time, and whether any has not.
@@ -140,15 +146,23 @@ impl Auditor {
     async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
         let auditing = async {
             let turn = Arc::clone(&self.turn).lock_owned().await;
+            let auditor = self.clone();
             let audit = move |deployment: &Deployment| {
                 let _turn = turn;
-                deployment.audit()
+                match deployment.audit() {
+                    // The caller may have stopped waiting.
+                    Err(bypass @ DeployError::Bypassed(_)) => {
+                        let failure = deployment.host_loss().unwrap_or_else(|| bypass.into());
+                        auditor.record(&failure);
+                        Err(AuditError::Recorded(failure))
+                    }
+                    audited => audited.map_err(AuditError::Impossible),
+                }
             };
             self.deployment.spawn_blocking(audit).await
         };
         let finished = tokio::time::timeout(LIMIT, auditing).await;
 
-        let is_bypass = matches!(finished, Ok(Ok(Err(DeployError::Bypassed(_)))));
         let failure = match finished {
             Ok(Ok(Ok(sockets))) => {
                 self.timing.has_passed.store(true, Ordering::Relaxed);
@@ -156,7 +170,8 @@ impl Auditor {
                 self.journal.record(Observed::Audit { sockets, callers });
                 return Ok(());
             }
-            Ok(Ok(Err(audit_error))) => Failure::from(audit_error),
+            Ok(Ok(Err(AuditError::Recorded(bypass)))) => return Err(bypass),
+            Ok(Ok(Err(AuditError::Impossible(error)))) => Failure::from(error),
             Ok(Err(panic)) => Failure::environment(format!("the bypass audit failed: {panic}")),
             Err(_) => {
                 self.timing.was_late.store(true, Ordering::Relaxed);
@@ -166,7 +181,7 @@ impl Auditor {
 
         // A lost host explains the failure better than the audit's own error.
         let failure = self.deployment.host_loss().unwrap_or(failure);
-        if may_be_impossible && !is_bypass {
+        if may_be_impossible {
             return Ok(());
         }
         self.record(&failure);

@@ -32,7 +32,6 @@ pub(super) struct Hooks {
     pub(super) networks: Vec<Vec<String>>,
     /// The file to which the output of the hooks is appended.
     pub(super) log: PathBuf,
-    /// What is masked in the log.
     /// How long the hooks of one start may take.
     pub(super) limit: Duration,
 }

@@ -8,7 +8,7 @@ use nix::unistd::Pid;
 use std::collections::BTreeMap;
 
 /// The most processes of a node that are watched, parents first. Each takes a descriptor.
-const WATCH_LIMIT: usize = 8;
+const WATCH_LIMIT: usize = 64;
 
 /// The watched processes by their IDs, each with the first process of its node.
 #[derive(Default)]

@@ -10,12 +10,15 @@ use std::io::{self, Read};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{MetadataExt, fchown};
 
-/// The size of one read. It is that of a pipe, so one read takes all that a child has left.
+/// The size of one read, which is the usual size of a pipe.
 const READ_BYTES: usize = 64 << 10;
+/// So many reads empty the largest pipe that an ordinary process can have.
+const LAST_READS: usize = 16;
 
 pub(super) struct ChildLog {
     writer: MaskedWriter<File>,
     pipe: Option<File>,
+    buffer: Vec<u8>,
 }
 
 impl ChildLog {
@@ -30,7 +33,8 @@ impl ChildLog {
             let _ = fchown(&write, Some(file.metadata()?.uid()), None);
             (Some(read.into()), write.into())
         };
-        Ok((Self { writer: MaskedWriter::new(file, secrets), pipe }, output))
+        let writer = MaskedWriter::new(file, secrets);
+        Ok((Self { writer, pipe, buffer: vec![0; READ_BYTES] }, output))
     }
 
     /// Returns the pipe, while the child may write to it.
@@ -41,11 +45,11 @@ impl ChildLog {
     /// Copies what the pipe holds.
     pub(super) fn copy(&mut self) {
         let Some(pipe) = &mut self.pipe else { return };
-        let mut buffer = vec![0; READ_BYTES];
-        match pipe.read(&mut buffer) {
+        match pipe.read(&mut self.buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Ok(0) | Err(_) => self.pipe = None,
-            Ok(count) => self.append(&buffer[..count]),
+            // As in `append`, errors are ignored.
+            Ok(count) => drop(self.writer.append(&self.buffer[..count])),
         }
     }
 
@@ -57,6 +61,6 @@ impl ChildLog {
 
 impl Drop for ChildLog {
     fn drop(&mut self) {
-        self.copy();
+        (0..LAST_READS).for_each(|_| self.copy());
     }
 }

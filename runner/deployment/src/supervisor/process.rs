@@ -150,8 +150,7 @@ impl SupervisorProcess {
         }
     }
 
-    /// Waits for an event, and then checks every source of events. This is simple, and cheap
-    /// because events are rare.
+    /// Waits for an event, and then checks every source of events. An idle child costs one read.
     fn run_once(&mut self, signals: &SignalFd) -> Result<(), StopReason> {
         self.wait(signals)?;
         while matches!(signals.read_signal(), Ok(Some(_))) {}
