@@ -1,8 +1,8 @@
 # Three Patroni nodes, their etcd and a proxy. The harness finds these three kinds of node by itself:
 #
 #   examples/compose/patroni-image.sh
-#   harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --time 30s                   # invalid
-#   SYNCHRONOUS=true harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --time 60s  # valid
+#   harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --time 30s                       # invalid
+#   SYNCHRONOUS=true harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --min-time 60s  # valid
 x-harness:
   client: { protocol: postgres }
   ports: { client: 5432 }

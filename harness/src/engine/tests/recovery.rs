@@ -371,8 +371,8 @@ fn a_majority_is_not_accused_unless_each_of_its_nodes_was_asked() {
 
 #[test]
 fn all_faults_keep_the_leader_away_for_the_whole_limit_only_if_nobody_serves() {
-    let keys =
-        "recovery_limit = '20s'\nprobe = 'x'\ndurable = true\npowers = ['cut', 'kill', 'pause']";
+    let keys = "recovery_limit = '20s'\nprobe = 'x'\ndurable = true\n\
+        powers = ['cut', 'kill', 'pause']\ndoes_not_survive = ['power-loss']";
     for seed in 1..=3 {
         let flags = format!("--faults all --time 30s --seed {seed}");
         let run = without_failover(keys).run(&flags).expect(Exit::Invalid);
