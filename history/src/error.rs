@@ -51,6 +51,16 @@ pub enum HistoryError {
         /// Why the workload cannot be determined.
         problem: String,
     },
+    /// A function without an argument is invoked with `[x nil]`, which only a pair of a key and a value can be.
+    #[error(
+        "line {line}: this {function} is invoked with a pair: if that is [key value], pass --independent"
+    )]
+    Pair {
+        /// The line of the invocation.
+        line: u64,
+        /// The function.
+        function: String,
+    },
     /// No workload has a function that the history invokes.
     #[error(
         "line {line}: no workload has the function `{function}`; rename it, or check by your own model with --model"
@@ -80,6 +90,7 @@ impl HistoryError {
             Self::Read { line, .. }
             | Self::Event { line, .. }
             | Self::Workload { line, .. }
+            | Self::Pair { line, .. }
             | Self::Function { line, .. } => Some(line),
             Self::Contradiction { line, .. } => line.as_mut(),
             Self::Empty | Self::Header { .. } | Self::Version { .. } => None,

@@ -199,7 +199,7 @@ impl Decimal {
 }
 
 /// Wraps every number that serde might round or reject in a `$number` object. Returns `None` if
-/// there are no such numbers. [`unwrap_numbers`] reverses this. Invalid JSON is left unchanged, so
+/// there are no such numbers. [`normalize_numbers`] reverses this. Invalid JSON is left unchanged, so
 /// that serde rejects it.
 pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
@@ -230,11 +230,6 @@ fn may_be_rounded(token: &str) -> bool {
     let is_long =
         token.len() > SAFE_DIGITS && token.parse::<u64>().is_err() && token.parse::<i64>().is_err();
     is_long || token.contains(['e', 'E'])
-}
-
-/// Converts each object that [`wrap_inexact_numbers`] inserted back into a number.
-pub(crate) fn unwrap_numbers(value: &mut Value) {
-    convert_numbers(value, number);
 }
 
 /// Replaces each number that is not a 64-bit integer by what `convert` makes of its text.

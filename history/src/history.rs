@@ -5,7 +5,7 @@
 //! refuses inconsistent events.
 
 use crate::pairing::{BorrowedEvent, Order, Pairing};
-use crate::{Event, Header, HistoryError, Operation};
+use crate::{Event, Guess, Header, HistoryError, Operation};
 use std::collections::BTreeSet;
 
 /// A validated history.
@@ -37,6 +37,8 @@ pub struct History {
     /// Whether the last line was dropped as possibly truncated. That line was not checked, so the
     /// history must not be reported as valid.
     pub left_out: bool,
+    /// The parts of the file that have another reading, which may change the verdict.
+    pub guesses: Vec<Guess>,
     /// Whether some process invoked an operation at the same timestamp as its previous completion.
     /// Only the event order then says which came first.
     pub has_equal_times: bool,
@@ -75,6 +77,7 @@ impl History {
             initial_assumed: false,
             absent_assumed: false,
             left_out: false,
+            guesses: Vec::new(),
             has_equal_times,
         }
     }

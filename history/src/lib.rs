@@ -38,7 +38,7 @@
 //!
 //! [`read_foreign`] reads histories recorded by Jepsen and related tools, which are usually ordered
 //! by line. If a process continues after `info`, it gets a new number and the history gets a
-//! warning.
+//! warning. Where such a file has several readings, [`History::guesses`] lists the others.
 //!
 //! # Limits
 //!
@@ -67,6 +67,7 @@ mod error;
 mod event;
 mod exact;
 mod foreign;
+mod guess;
 mod header;
 mod history;
 mod jsonl;
@@ -86,6 +87,7 @@ pub use foreign::{
     FieldName, ForeignOptions, ForeignReader, Format, ParseFormatError, Unrecognised,
     line_of_operation, read_foreign,
 };
+pub use guess::{Guess, Meaning};
 pub use header::{CONSISTENCY_MODELS, Header, VERSION};
 pub use history::History;
 pub use jsonl::{

@@ -147,10 +147,6 @@ impl Pairing {
         self.order
     }
 
-    pub(crate) fn operations(&self) -> &[Operation] {
-        &self.operations
-    }
-
     /// Returns the operation that a process has invoked and not completed.
     pub(crate) fn open_operation(&mut self, process: Process) -> Option<&Operation> {
         let Process::Client(process) = process else { return None };

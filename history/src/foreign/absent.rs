@@ -1,7 +1,52 @@
-//! Replaces a recorder's word for an absent value, such as `<empty>` or 0, by null.
+//! Replaces a recorder's word for an absent value, such as `<empty>` or 0, by null. Finds the errors that may be such
+//! a word.
 
-use crate::{History, Outcome};
+use super::ForeignOptions;
+use super::status::{Status, is_lookup, written};
+use crate::{Guess, History, Outcome, key_text};
 use serde_json::Value;
+use std::collections::BTreeSet;
+
+impl ForeignOptions {
+    /// Returns whether the caller says that a read with this error found nothing. A keyword may lack its colon.
+    pub(super) fn means_absent(&self, error: &str) -> bool {
+        let is_error = |text: &str| text.trim_start_matches(':') == error.trim_start_matches(':');
+        let mut words = self.absent.iter().filter(|word| !word.is_null());
+        words.any(|word| word.as_str().is_some_and(is_error) || is_error(&key_text(word)))
+    }
+}
+
+/// Returns the errors that only reads and dequeues got, without the timeouts.
+pub(super) fn read_errors(history: &History) -> Option<Guess> {
+    let mut of_reads = BTreeSet::new();
+    let mut of_others = BTreeSet::new();
+    for operation in &history.operations {
+        if let Outcome::Fail { error, .. } | Outcome::Info { error, .. } = &operation.outcome {
+            match operation.f.as_str() {
+                f if is_lookup(f) => of_reads.extend(error.as_deref()),
+                // These can miss their key as well.
+                "cas" | "delete" => {}
+                _ => of_others.extend(error.as_deref()),
+            }
+        }
+    }
+    let errors =
+        of_reads.difference(&of_others).filter(|it| Status::of_error(it) != Status::Unknown);
+    let errors = Vec::from_iter(errors.map(ToString::to_string));
+    (!errors.is_empty()).then_some(Guess::ReadErrors(errors))
+}
+
+/// Fails if a read that leaves out its answer may have found 0, `""` or false, which Go's `omitempty` leaves out too.
+pub(super) fn refuse_omitted_zeros(history: &History) -> Result<(), String> {
+    let mut stored = history.operations.iter().filter_map(written).chain([&history.header.initial]);
+    match stored.find(|value| **value == 0 || **value == "" || **value == false) {
+        Some(zero) => Err(format!(
+            "this answer has no value, which may mean absent or {zero}; write it out, or pass \
+             `--absent '{zero}'` for a key-value store"
+        )),
+        None => Ok(()),
+    }
+}
 
 impl History {
     /// Reads `word` as null in the initial value, in the answers of reads and dequeues, and in what a register is
@@ -34,9 +79,7 @@ impl History {
                     pairs.flatten().for_each(replace);
                 }
                 ("txn", Some(Value::Array(steps))) => steps.iter_mut().for_each(replace_in_step),
-                (f, Some(answer)) if has_model || matches!(f, "read" | "dequeue") => {
-                    replace(answer)
-                }
+                (f, Some(answer)) if has_model || is_lookup(f) => replace(answer),
                 _ => {}
             }
         }

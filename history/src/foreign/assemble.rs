@@ -14,13 +14,15 @@
 //!   of a marked read becomes `"final"`, as in files of this project.
 //! - **Nemesis.** All events of the nemesis become info, whatever type was recorded.
 
+use super::fields::{Titles, is_named};
+use super::ignored::IgnoredFields;
 use super::raw::{self, Cell, EventFields, RawEvent, RecordedProcess};
 use super::source::Source;
+use super::status::{is_lookup, observed};
 use super::text::Place;
 use super::{
-    ForeignOptions, Format, completions, jepsen, json, log, sessions, times, txt, workload,
+    ForeignOptions, Format, absent, completions, jepsen, json, log, sessions, times, txt, workload,
 };
-use crate::name::NameInterner;
 use crate::pairing::{BorrowedEvent, Pairing};
 use crate::{Header, History, HistoryError, Kind, Operation, Order, Outcome, Process};
 use serde_json::Value;
@@ -28,6 +30,9 @@ use std::collections::HashMap;
 
 /// The argument that marks a final read, which must observe every acknowledged change.
 pub(super) const FINAL: &str = "final";
+
+/// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
+const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
 /// The process under which operations without one are paired. No recorded number is as large.
 const UNNAMED: u64 = u64::MAX;
@@ -41,7 +46,11 @@ pub(super) struct Events<'a> {
     has_invocations: bool,
     /// The first session of the next file of AWDIT.
     next_session: u64,
-    left_out: bool,
+    /// Whether the times of the events may order them, so that all must wait.
+    may_sort: bool,
+    ignored: IgnoredFields,
+    /// The line of the first ok read that leaves out its answer.
+    first_omission: Option<u64>,
     warnings: Vec<String>,
     pairing: Pairing,
     /// How many events are paired, and the index of the last one.
@@ -66,7 +75,11 @@ impl<'a> Events<'a> {
             waiting: Vec::new(),
             has_invocations: false,
             next_session: 0,
-            left_out: false,
+            may_sort: format == Format::Elle
+                || options.is_joined
+                || is_named(&options.fields, "time"),
+            ignored: IgnoredFields::default(),
+            first_omission: None,
             warnings: Vec::new(),
             pairing: Pairing::new(if has_sessions { Order::Time } else { Order::Position }),
             paired: 0,
@@ -81,8 +94,11 @@ impl<'a> Events<'a> {
     /// Adds the events of a file.
     pub(super) fn read(&mut self, source: &mut Source<'_>) -> Result<(), HistoryError> {
         let (format, options) = (self.format, self.options);
-        let convert = |fields: &mut EventFields<'_>, names: &mut NameInterner| {
-            fields.event(names)?.normalized(format, options, names)
+        let convert = |fields: &mut EventFields<'_>, names: &mut _, titles: &mut Titles<'_>| {
+            if !fields.adopt_names(titles) {
+                return Ok(None);
+            }
+            fields.event(names, titles)?.normalized(format, options, names).map(Some)
         };
         let mut next_session = self.next_session;
         let mut add = |place: Place, event| self.add(RawEvent { line: place.line, ..event });
@@ -100,21 +116,23 @@ impl<'a> Events<'a> {
             }
             Format::Elle => {
                 let parse = |block: &_, progress: &mut _, names: &mut _| {
+                    let titles = &mut Titles::new(&options.fields);
                     json::parse(block, progress, &options.fields, |object| {
                         let mut fields = EventFields::default();
                         for (name, text) in object.0 {
                             fields.set(&options.fields, &name, Cell::of_json(text)?)?;
                         }
-                        convert(&mut fields, names)
+                        convert(&mut fields, names, titles)
                     })
                 };
                 source.parse(&parse, add)?;
             }
             _ => {
                 let parse = |block: &_, progress: &mut _, names: &mut _| {
+                    let titles = &mut Titles::new(&options.fields);
                     let marks_sets = options.has_model();
                     jepsen::parse(block, progress, &options.fields, marks_sets, |fields| {
-                        convert(fields, names)
+                        convert(fields, names, titles)
                     })
                 };
                 source.parse(&parse, add)?;
@@ -126,14 +144,10 @@ impl<'a> Events<'a> {
 
     #[inline(always)]
     fn add(&mut self, event: RawEvent) -> Result<(), HistoryError> {
-        if event.may_be_cut && !txt::has_whole_number(&event, self.pairing.operations()) {
-            self.left_out = true;
-            return Ok(());
+        if event.process != RecordedProcess::Nemesis {
+            self.note(&event)?;
         }
-
-        let is_of_client = event.process != RecordedProcess::Nemesis;
-        self.has_invocations |= is_of_client && event.kind == Kind::Invoke;
-        if !self.has_invocations || self.format == Format::Elle || self.options.is_joined {
+        if !self.has_invocations || self.may_sort {
             self.waiting.push(event);
             return Ok(());
         }
@@ -141,6 +155,33 @@ impl<'a> Events<'a> {
             self.pair_waiting()?;
         }
         self.pair(event)
+    }
+
+    /// Notes what the event of a client says about its file.
+    #[inline(always)]
+    fn note(&mut self, event: &RawEvent) -> Result<(), HistoryError> {
+        let f = event.f.as_deref().unwrap_or_default();
+        if event.omits_value {
+            self.first_omission.get_or_insert(event.line);
+        }
+        if event.time.is_none() && event.other_time.is_none() {
+            self.ignored.add_untimed_event(&event.ignored);
+        }
+        if event.kind == Kind::Ok {
+            self.ignored.add_success(&event.ignored);
+        }
+        if event.kind != Kind::Invoke {
+            return Ok(());
+        }
+
+        self.has_invocations = true;
+        self.ignored.add_request(&event.ignored, !is_lookup(f));
+        match event.value.as_array().map(Vec::as_slice) {
+            Some([key, Value::Null]) if !key.is_null() && WITHOUT_ARGUMENT.contains(&f) => {
+                Err(HistoryError::Pair { line: event.line, function: f.to_owned() })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Pairs the waiting events. Their memory is given back as the operations grow.
@@ -249,7 +290,7 @@ impl<'a> Events<'a> {
             Order::Time
         } else if self.options.is_joined {
             times::merge(events)?
-        } else if self.format == Format::Elle {
+        } else if self.may_sort {
             times::order(events, &mut self.warnings)
         } else {
             return Ok(());
@@ -295,14 +336,14 @@ impl<'a> Events<'a> {
             }
         }
 
-        history.left_out = self.left_out;
-        if self.left_out {
-            let warning = "the last line has no newline: it may have been cut, and is left out";
-            history.warnings.push(warning.to_owned());
-        }
         options.set_header(&mut history, name, format == Format::Porcupine);
+        if let Some(line) = self.first_omission {
+            check_omission(&history, format, options)
+                .map_err(|problem| Place { line, column: 1 }.refuse(problem))?;
+        }
+        self.ignored.report(&[], &mut history);
         match format {
-            Format::Edn | Format::Txt | Format::Elle if options.absent.is_none() => {
+            Format::Edn | Format::Txt | Format::Elle if options.absent.is_empty() => {
                 doubt_null_reads(&mut history);
             }
             Format::IsoVista => sessions::state_initial_value(&mut history, &mut self.lines),
@@ -310,6 +351,19 @@ impl<'a> Events<'a> {
         }
         Ok((history, self.lines))
     }
+}
+
+/// Fails unless a read that leaves out its answer has found nothing. Only writers of JSON leave out what is empty.
+fn check_omission(
+    history: &History,
+    format: Format,
+    options: &ForeignOptions,
+) -> Result<(), String> {
+    if format != Format::Elle || history.operations.iter().filter_map(observed).all(Value::is_null)
+    {
+        return Err("an ok read needs the :value it returned (nil if there was none)".to_owned());
+    }
+    if options.absent.is_empty() { absent::refuse_omitted_zeros(history) } else { Ok(()) }
 }
 
 /// Gives a new number to each operation without a process, and to each process that goes on after an info. Returns how

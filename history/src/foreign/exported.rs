@@ -18,6 +18,7 @@
 
 use super::assemble::FINAL;
 use super::edn::Reader;
+use super::fields::Titles;
 use super::raw::{EventFields, RawEvent, RecordedProcess};
 use super::source::Source;
 use super::text::Place;
@@ -69,8 +70,7 @@ pub(super) fn read(
     let mut pairing = Pairing::new(order);
     let mut position = 0;
     let mut lines = Vec::new();
-    source.parse(&parse, |Place { line, .. }, event| {
-        let Some(mut event) = event else { return Ok(()) };
+    source.parse(&parse, |Place { line, .. }, mut event| {
         lines.extend((event.kind == Kind::Invoke).then_some(line));
         let paired = pairing.push(position, BorrowedEvent::of(&mut event));
         position += 1;
@@ -80,6 +80,9 @@ pub(super) fn read(
             problem,
         })
     })?;
+
+    // The writes of initial values are no marks.
+    source.remarks.marks = 0;
 
     let mut history = History::paired(header, order, pairing);
     history.workload_assumed = workload_assumed;
@@ -116,7 +119,7 @@ fn event(
     let node = fields.take_rare("node").and_then(|name| name.as_str()?.parse().ok());
     let marks = fields.take_rare("marks").unwrap_or_default();
     let RawEvent { index, time, process, kind, f, key, mut value, error, is_final, .. } =
-        fields.event(names)?;
+        fields.event(names, &mut Titles::new(&[]))?;
     let [f, mut key, error] =
         [f.as_deref(), key.as_deref(), error.as_deref()].map(|it| it.map(str::to_owned));
     crate::normalize_numbers(&mut value);

@@ -1,5 +1,7 @@
 //! What the fields of a file mean: by their usual names, or as the caller says.
 
+use super::ignored::Cells;
+use serde_json::Value;
 use std::str::FromStr;
 
 /// What a field means.
@@ -55,7 +57,7 @@ impl FromStr for FieldName {
         });
         let (meaning, name) = parts.ok_or(
             "write MEANING=NAME, such as `op=kind`; the usual meanings are client, op, key, value, \
-             result, read-result, status, error, start, end, time and ignore",
+             result, read-result, swapped, status, error, start, end, time and ignore",
         )?;
         Ok(Self { meaning: meaning.to_owned(), name: name.to_owned() })
     }
@@ -68,7 +70,7 @@ impl std::fmt::Display for FieldName {
 }
 
 /// Returns the meaning that the caller has given to a name.
-fn meaning<'a>(fields: &'a [FieldName], name: &str) -> Option<&'a str> {
+pub(super) fn meaning<'a>(fields: &'a [FieldName], name: &str) -> Option<&'a str> {
     let is_named = |field: &&FieldName| letters(&field.name).eq(letters(name));
     fields.iter().find(is_named).map(|field| &*field.meaning)
 }
@@ -84,9 +86,18 @@ pub(super) fn event_name<'a>(fields: &'a [FieldName], name: &'a str) -> &'a str 
     }
 }
 
-/// Returns whether the caller has named a field for the key.
-pub(super) fn names_key(fields: &[FieldName]) -> bool {
-    fields.iter().any(|field| field.meaning == "key")
+/// Returns whether the caller has named a field for this meaning.
+pub(super) fn is_named(fields: &[FieldName], meaning: &str) -> bool {
+    fields.iter().any(|field| field.meaning == meaning)
+}
+
+/// Takes the key that these fields make up: their value if they agree, and otherwise a list in the order of their names.
+pub(super) fn join_key(parts: &mut Cells) -> Option<Value> {
+    if parts.windows(2).all(|pair| pair[0].1 == pair[1].1) {
+        return parts.drain(..).next().map(|(_, key)| key).filter(|key| !key.is_null());
+    }
+    parts.sort_by(|a, b| a.0.cmp(&b.0));
+    Some(parts.drain(..).map(|(_, part)| part).collect())
 }
 
 fn letters(name: &str) -> impl Iterator<Item = char> {
@@ -111,7 +122,7 @@ impl Title {
         }
     }
 
-    fn of_usual_name(name: &str) -> Option<Self> {
+    pub(super) fn of_usual_name(name: &str) -> Option<Self> {
         let name = folded(name);
         let field = match &*name {
             "process" | "processid" | "client" | "clientid" | "thread" | "threadid" | "worker"
@@ -163,5 +174,47 @@ impl Title {
 impl From<Field> for Title {
     fn from(field: Field) -> Self {
         Self { field, unit: None }
+    }
+}
+
+/// Remembers what the first few distinct words of a file mean, because they repeat in each record.
+pub(super) struct Memo<T>(Vec<(Box<str>, T)>);
+
+impl<T: Clone> Memo<T> {
+    const SIZE: usize = 64;
+
+    pub(super) fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(super) fn get(&mut self, word: &str, meaning: impl FnOnce() -> T) -> T {
+        if let Some((_, known)) = self.0.iter().find(|(known, _)| **known == *word) {
+            return known.clone();
+        }
+        let meaning = meaning();
+        if self.0.len() < Self::SIZE {
+            self.0.push((word.into(), meaning.clone()));
+        }
+        meaning
+    }
+}
+
+/// Looks up the meanings of names.
+pub(super) struct Titles<'a> {
+    pub(super) fields: &'a [FieldName],
+    known: Memo<Option<Title>>,
+}
+
+impl<'a> Titles<'a> {
+    pub(super) fn new(fields: &'a [FieldName]) -> Self {
+        Self { fields, known: Memo::new() }
+    }
+
+    pub(super) fn get(&mut self, name: &str) -> Option<Title> {
+        self.known.get(name, || Title::parse(self.fields, name))
+    }
+
+    pub(super) fn field(&mut self, name: &str) -> Option<Field> {
+        self.get(name).map(|title| title.field)
     }
 }

@@ -4,13 +4,16 @@
 //! does not guess: it fails if the first operation is incomplete or fits several formats.
 
 use super::edn::Reader;
-use super::fields::{FieldName, event_name};
+use super::fields::{Field, FieldName, Title, event_name};
 use super::json::{self, Object};
 use super::{intervals, log, raw, sessions, txt};
 use crate::encoding::{Misfit, decode_lossy};
 use serde_json::Value;
 use std::fmt;
 use std::str::FromStr;
+
+/// How many marks may precede the first operation.
+pub(super) const SEARCHED_MARKS: usize = 1000;
 
 /// The format of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -120,12 +123,22 @@ fn of_json(text: &str, fields: &[FieldName]) -> Option<Format> {
     of_object(&json::first_object(text, fields)?, fields)
 }
 
+/// Returns whether these are the names of a line that only marks a phase: no client, no function and no value.
+pub(super) fn is_mark<'a>(mut names: impl Iterator<Item = &'a str>, fields: &[FieldName]) -> bool {
+    use Field::{Client, End, Function, Input, Key, Output, Value};
+    !names.any(|name| {
+        let field = Title::parse(fields, name).map(|title| title.field);
+        name == "history"
+            || matches!(field, Some(Client | Function | Key | Input | Value | Output | End))
+    })
+}
+
 /// Tells whether a JSON object is a record, an event of elle-cli, or neither.
 pub(super) fn of_object(object: &Object<'_>, fields: &[FieldName]) -> Option<Format> {
     let get = |wanted: &str| object.0.iter().find(|(name, _)| event_name(fields, name) == wanted);
-    let kind = get("type").and_then(|(_, value)| raw::kind(json::plain_string(value)?).ok());
-    let is_event = kind == Some(crate::Kind::Invoke)
-        || ["type", "process", "time"].into_iter().all(|name| get(name).is_some());
+    let has_all = |names: [&str; 3]| names.into_iter().all(|name| get(name).is_some());
+    let kind = get("type").and_then(|(_, value)| json::plain_string(value));
+    let is_event = kind == Some("invoke") || has_all(["type", "process", "time"]);
 
     let names = object.0.iter().map(|(name, _)| &**name);
     if is_header(object) {
@@ -133,7 +146,9 @@ pub(super) fn of_object(object: &Object<'_>, fields: &[FieldName]) -> Option<For
     } else if !is_event && intervals::are_of_record(names, fields) {
         Some(Format::Records)
     } else {
-        kind.map(|_| Format::Elle)
+        // The reader quotes a type that it does not know.
+        let is_known = kind.is_some_and(|word| raw::kind(word).is_ok());
+        (is_known || has_all(["type", "process", "f"])).then_some(Format::Elle)
     }
 }
 
@@ -144,9 +159,14 @@ fn edn(text: &str, fields: &[FieldName]) -> Option<Format> {
         reader.advance();
         reader.skip_to_next().ok()?;
     }
-    let Value::Object(first) = reader.value().ok()? else { return None };
-    let (_, kind) = first.iter().find(|(name, _)| event_name(fields, name) == "type")?;
-    raw::kind(kind.as_str()?).ok()?;
+    let maps = std::iter::from_fn(|| {
+        reader.skip_to_next().ok()?;
+        reader.value().ok()?.as_object().cloned()
+    });
+    let first =
+        maps.take(SEARCHED_MARKS).find(|map| !is_mark(map.keys().map(String::as_str), fields))?;
+    let mut kinds = first.iter().filter(|(name, _)| event_name(fields, name) == "type");
+    kinds.find(|(_, kind)| kind.as_str().is_some_and(|word| raw::kind(word).is_ok()))?;
 
     // A `:key` alone is not enough: other formats may have one too, and their keys do not start as the empty string.
     let f = first.get("f").and_then(Value::as_str);

@@ -27,7 +27,7 @@ pub(super) fn parse<'a, T>(
     progress: &mut Progress<Position, T>,
     fields: &[FieldName],
     marks_sets: bool,
-    mut convert: impl FnMut(&mut EventFields<'a>) -> Result<T, String>,
+    mut convert: impl FnMut(&mut EventFields<'a>) -> Result<Option<T>, String>,
 ) -> Result<(), SyntaxError> {
     let mut reader = Reader::new(&block.text, 0);
     reader.marks_sets = marks_sets;

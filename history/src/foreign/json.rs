@@ -5,15 +5,15 @@
 //! an answer could be lost. Numbers keep all their digits (see `exact`).
 
 use super::fields::{Field, FieldName, Title, folded};
-use super::format::of_object;
+use super::format::{SEARCHED_MARKS, is_mark, of_object};
 use super::intervals::are_of_record;
 use super::source::{Block, Progress};
 use super::text::SyntaxError;
-use crate::exact;
 use crate::jsonl::parse::describe;
-use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use crate::parse_value;
+use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -76,7 +76,7 @@ pub(super) fn parse<'a, T>(
     block: &'a Block,
     progress: &mut Progress<Position, T>,
     fields: &[FieldName],
-    mut convert: impl FnMut(Object<'a>) -> Result<T, String>,
+    mut convert: impl FnMut(Object<'a>) -> Result<Option<T>, String>,
 ) -> Result<(), SyntaxError> {
     let text = &*block.text;
     let Progress { at, state, items } = progress;
@@ -139,8 +139,19 @@ pub(super) fn first_object<'a>(text: &'a str, fields: &[FieldName]) -> Option<Ob
         at = array;
     }
     // The file of a client that did nothing may come first.
-    let first = text[at..].trim_start_matches(['[', ']', ' ', '\t', '\r', '\n']);
-    next_value(first, 0).ok().map(|(object, _)| object)
+    first_operation(text[at..].trim_start_matches(['[', ']', ' ', '\t', '\r', '\n']), fields)
+}
+
+/// Returns the first of the objects at the start of a text that is no mark.
+fn first_operation<'a>(mut text: &'a str, fields: &[FieldName]) -> Option<Object<'a>> {
+    for _ in 0..SEARCHED_MARKS {
+        let (object, end) = next_value::<Object<'a>>(text, 0).ok()?;
+        if !is_mark(object.0.iter().map(|(name, _)| &**name), fields) {
+            return Some(object);
+        }
+        text = text[end..].trim_start().trim_start_matches(',');
+    }
+    None
 }
 
 /// Looks into the object at `at`. If a field is an array of operations, returns its offset and the fields before it.
@@ -178,8 +189,9 @@ fn skip_fields(
         at = after(':', end);
 
         let is_ignored = Title::parse(fields, &name).is_some_and(|it| it.field == Field::Ignored);
-        let first_item = text[at..].strip_prefix('[').and_then(|items| next_value(items, 0).ok());
-        if !is_ignored && first_item.is_some_and(|(item, _)| of_object(&item, fields).is_some()) {
+        let first_item =
+            text[at..].strip_prefix('[').and_then(|items| first_operation(items, fields));
+        if !is_ignored && first_item.is_some_and(|item| of_object(&item, fields).is_some()) {
             return Ok(at);
         }
         at = next_value::<IgnoredAny>(text, at)?.1;
@@ -225,13 +237,25 @@ pub(super) fn value(json: &str) -> Result<Value, String> {
 }
 
 fn any_value(json: &str) -> Result<Value, String> {
-    let wrapped = exact::wrap_inexact_numbers(json);
-    let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(json))
-        .map_err(|error| describe(&error))?;
-    if wrapped.is_some() {
-        exact::unwrap_numbers(&mut value);
-    }
+    let value = parse_value(json).map_err(|error| describe(&error))?;
+    refuse_duplicates(json)?;
     Ok(value)
+}
+
+/// Fails if an object within a well-formed value has a field twice.
+fn refuse_duplicates(json: &str) -> Result<(), String> {
+    if json.starts_with('"') || !json.contains('{') {
+        return Ok(());
+    }
+    if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
+        return items.into_iter().try_for_each(|item| refuse_duplicates(item.get()));
+    }
+    let Object(fields) = serde_json::from_str(json).map_err(|error| describe(&error))?;
+    let mut names = BTreeSet::new();
+    fields.iter().try_for_each(|(name, value)| match names.insert(name) {
+        true => refuse_duplicates(value),
+        false => Err(format!("the field `{name}` appears twice")),
+    })
 }
 
 impl<'de> Deserialize<'de> for Object<'de> {
@@ -258,68 +282,5 @@ impl<'de> Visitor<'de> for ObjectVisitor {
             fields.push((name, value.get()));
         }
         Ok(Object(fields))
-    }
-}
-
-/// A JSON value that fails to deserialize if an object has duplicate fields.
-struct StrictValue(Value);
-
-impl<'de> Deserialize<'de> for StrictValue {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(UniqueVisitor).map(Self)
-    }
-}
-
-struct UniqueVisitor;
-
-impl<'de> Visitor<'de> for UniqueVisitor {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let mut array = Vec::new();
-        while let Some(StrictValue(item)) = items.next_element()? {
-            array.push(item);
-        }
-        Ok(Value::Array(array))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
-        let mut object = Map::new();
-        while let Some(name) = fields.next_key::<String>()? {
-            if object.contains_key(&name) {
-                return Err(A::Error::custom(format_args!("the field `{name}` appears twice")));
-            }
-            let StrictValue(value) = fields.next_value()?;
-            object.insert(name, value);
-        }
-        Ok(Value::Object(object))
     }
 }

@@ -47,7 +47,9 @@ pub(super) fn parse(
             // A failed compare-and-set that has lost its error would look like a mismatch.
             (true, false) => Err(SyntaxError::cut(line.at, "the line may be cut")),
         };
-        progress.items.push((line.at, txt::finish(event, &line, Format::Log, options, names)?));
+        progress
+            .items
+            .push((line.at, Some(txt::finish(event, &line, Format::Log, options, names)?)));
     }
     progress.at = text.len();
     Ok(())

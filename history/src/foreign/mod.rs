@@ -4,15 +4,17 @@
 //! yield events (`raw`), which `assemble` pairs under the same rules for all formats. `intervals` reads JSON and CSV
 //! with one record for each operation. `exported` reads the EDN that this project writes.
 //!
-//! `edn` and `scalar` read the notation that most formats share, and `fields` knows the names of fields. `format`
+//! `edn` and `scalar` read the notation that most formats share, `fields` knows the names of fields, and `status` the
+//! words for outcomes. `ignored` and `absent` find the other readings of fields and errors. `format`
 //! recognises a format, and `unrecognised` explains why none was recognised. `completions` adds missing invocations,
 //! `times` orders events by their times, `workload` infers the workload, and `unsupported` names the tests that have
 //! none.
 //!
 //! All readers follow these rules:
 //!
-//! - A reader never guesses. It refuses malformed input, and reports the line, the column and what
-//!   was expected. Harmless oddities become warnings on the history.
+//! - A reader refuses malformed input, and reports the line, the column and what was expected. Harmless oddities
+//!   become warnings on the history.
+//! - Where a file has several readings, a reader takes the usual one, and lists the others as [`Guess`]es.
 //! - The clocks of other tools are unreliable, so events are ordered by line ([`Order::Position`]).
 //! - Only the operations stay in memory. Events wait only if they must be sorted by time.
 //!
@@ -28,6 +30,7 @@ mod edn;
 mod exported;
 mod fields;
 mod format;
+mod ignored;
 mod intervals;
 mod jepsen;
 mod json;
@@ -37,6 +40,7 @@ mod raw;
 mod scalar;
 mod sessions;
 mod source;
+mod status;
 mod text;
 mod times;
 mod txt;
@@ -45,10 +49,13 @@ mod unsupported;
 mod workload;
 
 use crate::encoding::{self, BlockDecoder, Misfit};
-use crate::{Event, History, HistoryError, LONGEST_LINE_BYTES, Operation, read_jsonl};
+use crate::{
+    Event, Guess, History, HistoryError, LONGEST_LINE_BYTES, Operation, Order, read_jsonl,
+};
 use assemble::Events;
 use intervals::Records;
-use source::{FIRST_BLOCK_BYTES, Source};
+use serde_json::Value;
+use source::{FIRST_BLOCK_BYTES, Remarks, Source};
 use std::io::{BufRead, BufReader, Read};
 use text::{Place, SyntaxError};
 
@@ -68,6 +75,7 @@ pub struct ForeignReader<'a> {
     /// `None` before the first file.
     collected: Option<Collected<'a>>,
     next_line: u64,
+    remarks: Remarks,
 }
 
 enum Collected<'a> {
@@ -80,7 +88,7 @@ impl<'a> ForeignReader<'a> {
     /// Creates a reader that has read nothing.
     #[must_use]
     pub fn new(options: &'a ForeignOptions) -> Self {
-        Self { options, collected: None, next_line: 1 }
+        Self { options, collected: None, next_line: 1, remarks: Remarks::default() }
     }
 
     /// Returns the number that the first line of the next file gets.
@@ -114,6 +122,7 @@ impl<'a> ForeignReader<'a> {
             decoder: BlockDecoder::new(format == Format::Csv && marked.is_none()),
             threads: options.threads,
             place,
+            remarks: &mut self.remarks,
         };
         let has_records = matches!(format, Format::Csv | Format::Records);
         if let Some(settings) = settings {
@@ -140,13 +149,21 @@ impl<'a> ForeignReader<'a> {
     /// [`HistoryError`] names the line of an operation that does not fit the others.
     pub fn finish(self) -> Result<(History, Vec<u64>), HistoryError> {
         let has_keywords = matches!(self.collected, Some(Collected::Events(_)));
+        // In an export, errors mean what they mean in the native format.
+        let is_export = matches!(self.collected, Some(Collected::Export(..)));
+        let seeks_errors = !is_export && !self.options.absent.contains(&Value::Null);
         let (mut history, lines) = match self.collected {
             None => return Err(HistoryError::Empty),
             Some(Collected::Events(events)) => events.finish(self.next_line - 1)?,
             Some(Collected::Records(records)) => records.finish(self.next_line - 1)?,
             Some(Collected::Export(history, lines)) => (*history, lines),
         };
-        if let Some(word) = self.options.absent.as_ref().filter(|word| !word.is_null()) {
+        add_remarks(self.remarks, &mut history, &lines);
+        if seeks_errors {
+            history.guesses.extend(absent::read_errors(&history));
+        }
+
+        for word in self.options.absent.iter().filter(|word| !word.is_null()) {
             // A keyword is read without its colon.
             let keyword =
                 word.as_str().and_then(|text| text.strip_prefix(':')).filter(|_| has_keywords);
@@ -160,6 +177,32 @@ impl<'a> ForeignReader<'a> {
             history.read_as_absent(&word);
         }
         Ok((history, lines))
+    }
+}
+
+/// Tells a history about the marks and the unfinished lines of its files. `lines` has the line of each operation.
+fn add_remarks(remarks: Remarks, history: &mut History, lines: &[u64]) {
+    let Remarks { marks, open_lines, cut_line } = remarks;
+    if marks > 0 {
+        history.warnings.push(format!(
+            "{marks} of the lines have no client and no function, and count as marks"
+        ));
+    }
+    if let Some(error) = cut_line {
+        history.warnings.push(format!(
+            "the last line has no newline: it may have been cut, and is left out ({error})"
+        ));
+        history.left_out = true;
+        // Where the lines give the order, nothing can depend on the last one.
+        history.guesses.extend((history.order == Order::Time).then_some(Guess::LostOperation));
+    }
+    for last in open_lines {
+        let earlier = history.operations.iter().zip(lines).filter(|(_, line)| **line <= last);
+        let operation = earlier.max_by_key(|(operation, line)| match history.order {
+            Order::Position => operation.end.unwrap_or(operation.start),
+            Order::Time => **line,
+        });
+        history.guesses.extend(operation.map(|(operation, _)| Guess::LastLine(operation.index)));
     }
 }
 

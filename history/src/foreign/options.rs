@@ -19,8 +19,8 @@ pub struct ForeignOptions {
     pub initial: Option<Value>,
     /// The meanings of fields that do not have their usual names.
     pub fields: Vec<FieldName>,
-    /// The answer that stands for an absent value.
-    pub absent: Option<Value>,
+    /// The answers, and the errors of reads, that stand for an absent value. Null says that no other error does.
+    pub absent: Vec<Value>,
     /// Whether the history is in several files, whose times come from one clock.
     pub is_joined: bool,
     /// Whether a read that the file marks as final gets the argument `"final"`, whatever the workload is.
@@ -41,7 +41,7 @@ impl ForeignOptions {
             independent: false,
             initial: None,
             fields: Vec::new(),
-            absent: None,
+            absent: Vec::new(),
             is_joined: false,
             needs_final_reads: false,
             needs_sessions: false,

@@ -1,19 +1,18 @@
 //! An event as another tool recorded it, before it is converted to an [`Event`](crate::Event).
 //!
 //! The formats differ in notation, but all have the same fields: a process, a type, a function and
-//! a value. Other fields are ignored. An event that lacks a required field is refused, because the
-//! reader would have to guess the missing process or answer.
+//! a value. Where one is missing, a field with another usual name stands in, as in a record. The rest is ignored.
+//! A line without a process and a function only marks a phase. Any other event that lacks a required field is refused.
 
-use super::fields::{FieldName, event_name, names_key};
+use super::fields::{self, Field, FieldName, Title, Titles, is_named, join_key};
+use super::ignored::Cells;
 use super::scalar::shortened;
+use super::status::{Status, error_text, is_lookup};
 use super::{ForeignOptions, Format, MISMATCH, json};
 use crate::name::{NameInterner, with_key_text};
 use crate::{Kind, Name, Nanos, normalize_numbers, sets};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
-
-/// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
-const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
 /// The process of a recorded event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +44,9 @@ pub(super) struct RawEvent {
     pub(super) error: Option<Name>,
     /// Whether the event is marked as a read at the end of the run (`:final? true`).
     pub(super) is_final: bool,
-    /// Whether the event is a last line without a newline, whose end may be missing.
-    pub(super) may_be_cut: bool,
+    /// Whether the event is an ok read that leaves out its answer.
+    pub(super) omits_value: bool,
+    pub(super) ignored: Cells,
 }
 
 /// The value of a field. Most are words, which need no copy.
@@ -101,14 +101,11 @@ pub(super) struct EventFields<'a> {
     key: Option<Cell<'a>>,
     value: Option<Cell<'a>>,
     error: Option<Cell<'a>>,
-    /// The fields that only some tests and exports have.
-    rare: Vec<(&'static str, Cell<'a>)>,
+    /// The fields that do not have one of Jepsen's usual names.
+    rare: Vec<(SmolStr, Cell<'a>)>,
 }
 
 impl<'a> EventFields<'a> {
-    const RARE: [&'static str; 6] =
-        ["node", "final?", "seek-to-beginning?", "rebalance-log", "marks", "initial?"];
-
     #[inline(always)]
     pub(super) fn set(
         &mut self,
@@ -116,19 +113,18 @@ impl<'a> EventFields<'a> {
         name: &str,
         cell: Cell<'a>,
     ) -> Result<(), String> {
-        let name = if fields.is_empty() { name } else { event_name(fields, name) };
-        let slot = match name {
+        let meaning = fields::meaning(fields, name);
+        let slot = match meaning.unwrap_or(name) {
             "index" => &mut self.index,
             "time" => &mut self.time,
             "process" => &mut self.process,
             "type" => &mut self.kind,
             "f" => &mut self.f,
-            "key" => &mut self.key,
+            "key" if meaning.is_none() => &mut self.key,
             "value" => &mut self.value,
-            "error" => &mut self.error,
+            "error" if meaning.is_none() => &mut self.error,
             _ => {
-                let rare = Self::RARE.into_iter().find(|rare| *rare == name);
-                self.rare.extend(rare.map(|name| (name, cell)));
+                self.rare.push((name.into(), cell));
                 return Ok(());
             }
         };
@@ -140,17 +136,110 @@ impl<'a> EventFields<'a> {
 
     #[inline]
     pub(super) fn take_rare(&mut self, name: &str) -> Option<Value> {
-        let position = self.rare.iter().position(|(found, _)| *found == name)?;
+        let position = self.rare.iter().position(|(found, _)| found == name)?;
         Some(self.rare.swap_remove(position).1.into_value())
+    }
+
+    /// Takes a rare field with this meaning: one that the caller names, or else one with a usual name if `may_be_usual`.
+    #[inline]
+    fn take(
+        &mut self,
+        titles: &mut Titles<'_>,
+        field: Field,
+        may_be_usual: bool,
+    ) -> Option<(SmolStr, Cell<'a>)> {
+        let fields = titles.fields;
+        let mut find = |is_named| {
+            self.rare.iter().position(|(name, _)| {
+                titles.field(name) == Some(field)
+                    && fields::meaning(fields, name).is_some() == is_named
+            })
+        };
+        let position = find(true).or_else(|| find(false).filter(|_| may_be_usual))?;
+        Some(self.rare.remove(position))
+    }
+
+    /// Lets fields with other names stand in for those of Jepsen. Returns whether the line is an event, and no mark.
+    #[inline(always)]
+    pub(super) fn adopt_names(&mut self, titles: &mut Titles<'_>) -> bool {
+        let has_steps = || matches!(&self.value, Some(Cell::Value(value)) if is_transaction(value));
+        let is_bare_transaction = self.f.is_none() && has_steps();
+        if !self.rare.is_empty() {
+            let mut take = |this: &mut Self, field, may_be_usual| {
+                this.take(titles, field, may_be_usual && !is_bare_transaction).map(|(_, cell)| cell)
+            };
+            self.process =
+                take(self, Field::Client, self.process.is_none()).or(self.process.take());
+            let lacks_function = self.f.is_none() && self.process.is_some();
+            self.f = take(self, Field::Function, lacks_function).or(self.f.take());
+            self.value = take(self, Field::Value, self.value.is_none()).or(self.value.take());
+            self.kind = self.kind.take().or_else(|| take(self, Field::Outcome, false));
+
+            let mut parts =
+                Cells::from_iter(self.key.take().map(|key| ("key".into(), key.into_value())));
+            while let Some((name, part)) = self.take(titles, Field::Key, parts.is_empty()) {
+                parts.push((name, part.into_value()));
+            }
+            self.key = join_key(&mut parts).map(Cell::Value);
+        }
+
+        let has = |cell: &Option<Cell<'_>>| cell.as_ref().is_some_and(|cell| !cell.is_null());
+        let is_info = || {
+            self.kind
+                .as_ref()
+                .and_then(Cell::as_str)
+                .is_none_or(|word| kind(word).ok().is_none_or(|it| it == Kind::Info))
+        };
+        has(&self.process)
+            || has(&self.f)
+            || has(&self.key)
+            || is_bare_transaction
+            || has(&self.value) && !is_info()
+    }
+
+    /// Returns how a completion ended that its type calls ok. If the type `is_neutral`, as `return` is, the usual fields
+    /// of a record count too.
+    fn outcome(
+        &mut self,
+        titles: &mut Titles<'_>,
+        f: &str,
+        is_neutral: bool,
+    ) -> Result<Kind, String> {
+        let mut take =
+            |field| self.take(titles, field, is_neutral).map(|(_, cell)| cell.into_value());
+        let status = take(Field::Outcome).as_ref().map_or(Ok(None), Status::of_cell)?;
+        let swapped = take(Field::Swapped).or_else(|| take(Field::Output).filter(|_| f == "cas"));
+        let error = take(Field::Error);
+        let error = error.or_else(|| self.error.take_if(|_| is_neutral).map(Cell::into_value));
+        let error = error.as_ref().and_then(error_text);
+
+        let is_refused = swapped.is_some_and(|it| it == false)
+            || is_neutral && matches!(self.value, Some(Cell::Value(Value::Bool(false))));
+        let status = status.max(error.as_deref().map(Status::of_error));
+        self.error = error.map(|error| Cell::Value(error.into())).or(self.error.take());
+        Ok(match status.unwrap_or(Status::Ok) {
+            Status::Ok if is_refused && f == "cas" => Kind::Fail,
+            Status::Ok => Kind::Ok,
+            Status::NotFound if is_lookup(f) => {
+                self.value = Some(Cell::Value(Value::Null));
+                Kind::Ok
+            }
+            Status::Fail | Status::Mismatch => Kind::Fail,
+            _ => Kind::Info,
+        })
     }
 
     /// Takes the event out of the fields. The error says what is missing or wrong.
     #[inline(always)]
-    pub(super) fn event(&mut self, names: &mut NameInterner) -> Result<RawEvent, String> {
+    pub(super) fn event(
+        &mut self,
+        names: &mut NameInterner,
+        titles: &mut Titles<'_>,
+    ) -> Result<RawEvent, String> {
         let shown = |cell: Cell<'_>| shortened(&cell.into_value().to_string()).to_owned();
-        let kind = match self.kind.take() {
+        let (mut kind, is_neutral) = match self.kind.take() {
             Some(cell) => match cell.as_str() {
-                Some(name) => kind(name)?,
+                Some(name) => (kind(name)?, name != "ok"),
                 None => return Err(format!(":type is {}, {KINDS}", shown(cell))),
             },
             None => return Err(format!("an operation needs :type, {KINDS}")),
@@ -161,6 +250,20 @@ impl<'a> EventFields<'a> {
             }
             cell => cell.and_then(|cell| cell.into_text(|text| names.intern(text))),
         };
+        let function = usual_function(f.as_deref().unwrap_or_default());
+        if kind == Kind::Ok && (is_neutral || !self.rare.is_empty()) {
+            let lacks_answer = self.value.as_ref().is_none_or(Cell::is_null);
+            if is_lookup(function)
+                && let Some((_, answer)) = self.take(titles, Field::Output, lacks_answer)
+            {
+                self.value = Some(answer);
+            }
+            kind = self.outcome(titles, function, is_neutral)?;
+        } else if kind != Kind::Ok
+            && let Some((_, error)) = self.take(titles, Field::Error, self.error.is_none())
+        {
+            self.error = Some(error);
+        }
         let value = self.take_value(f.as_deref(), kind);
 
         let process = match self.process.take().map(Cell::into_value).unwrap_or_default() {
@@ -172,12 +275,10 @@ impl<'a> EventFields<'a> {
                 process
             }
         };
-        let is_read = matches!(f.as_deref(), Some("read" | "r" | "get"));
-        if value.is_none() && kind == Kind::Ok && is_read && process != RecordedProcess::Nemesis {
-            return Err(
-                "an ok read needs the :value it returned (nil if there was none)".to_owned()
-            );
-        }
+        let omits_value = value.is_none()
+            && kind == Kind::Ok
+            && function == "read"
+            && process != RecordedProcess::Nemesis;
 
         // Times such as dates or fractional seconds are kept for `times` to convert.
         let time = self.time.take().map(Cell::into_value).unwrap_or_default();
@@ -188,8 +289,18 @@ impl<'a> EventFields<'a> {
             key: self.key.take().and_then(|key| key.into_text(|text| SmolStr::new(text))),
             error: self.error.take().and_then(|error| error.into_text(|text| names.intern(text))),
             is_final: self.take_rare("final?").is_some_and(|mark| mark == true),
+            omits_value,
+            ignored: self.take_ignored(titles.fields),
             ..RawEvent::new(process, kind, f, value.unwrap_or_default())
         })
+    }
+
+    /// Takes the fields that neither Jepsen nor the caller has given a meaning.
+    #[inline]
+    fn take_ignored(&mut self, fields: &[FieldName]) -> Cells {
+        let is_unknown = |name: &str| name != "node" && fields::meaning(fields, name).is_none();
+        let unknown = self.rare.drain(..).filter(|(name, _)| is_unknown(name));
+        unknown.map(|(name, cell)| (name, cell.into_value())).collect()
     }
 
     /// Takes the value, and adds what Jepsen's kafka test records in other fields.
@@ -224,7 +335,8 @@ impl RawEvent {
             value,
             error: None,
             is_final: false,
-            may_be_cut: false,
+            omits_value: false,
+            ignored: Cells::new(),
         }
     }
 
@@ -258,21 +370,19 @@ impl RawEvent {
         if options.independent {
             self.split_key()?;
         }
+        let has_named_key = is_named(&options.fields, "key");
         if self.kind != Kind::Invoke {
-            return Ok(self);
-        }
-
-        let f = self.f.as_deref().unwrap_or_default();
-        let items = self.value.as_array().map(Vec::as_slice);
-        if matches!(items, Some([key, Value::Null]) if !key.is_null())
-            && WITHOUT_ARGUMENT.contains(&f)
-        {
-            Err(format!(
-                "this {f} is invoked with a pair: if that is [key value], pass --independent"
-            ))
+            // A completion need not repeat every part of its key.
+            self.key.take_if(|_| has_named_key);
+            let has_failed = self.kind != Kind::Ok && self.f.as_deref().is_some_and(is_lookup);
+            if self.error.take_if(|error| has_failed && options.means_absent(error)).is_some() {
+                self.kind = Kind::Ok;
+                self.value = Value::Null;
+            }
+            Ok(self)
         } else if self.key.is_none() && format == Format::Porcupine {
             Err("an operation of this format needs :key".to_owned())
-        } else if self.key.is_none() && names_key(&options.fields) {
+        } else if self.key.is_none() && has_named_key {
             Err("this operation lacks the field that `--field key` names".to_owned())
         } else {
             Ok(self)
@@ -353,14 +463,19 @@ pub(super) fn has_micro_operations(value: &Value) -> bool {
 
 const KINDS: &str = "expected :invoke, :ok, :fail or :info";
 
-/// Returns the event type with this name. The name is given without its colon.
+/// Returns the event type with this name. The name is given without its colon. The words for the start and the end of a
+/// record name events too.
 pub(super) fn kind(name: &str) -> Result<Kind, String> {
     match name {
         "invoke" => Ok(Kind::Invoke),
         "ok" => Ok(Kind::Ok),
         "fail" => Ok(Kind::Fail),
         "info" => Ok(Kind::Info),
-        _ => Err(format!(":type is :{}, {KINDS}", shortened(name))),
+        _ => match Title::of_usual_name(name).map(|title| title.field) {
+            Some(Field::Start) => Ok(Kind::Invoke),
+            Some(Field::End) => Ok(Kind::Ok),
+            _ => Err(format!(":type is :{}, {KINDS}", shortened(name))),
+        },
     }
 }
 

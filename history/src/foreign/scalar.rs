@@ -42,6 +42,15 @@ pub(super) fn listed(names: &[impl AsRef<str>]) -> String {
     Vec::from_iter(shown.chain(more)).join(", ")
 }
 
+/// Returns the end of a message that lists these unknown fields. Empty if there are none.
+pub(super) fn unknown_fields(names: &[impl AsRef<str>]) -> String {
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("; the unknown fields are {}", listed(names))
+    }
+}
+
 /// Parses an integer, a ratio or a decimal. Returns `None` if the token is malformed or ambiguous.
 fn number(token: &str) -> Option<Value> {
     let token = token.strip_prefix('+').unwrap_or(token);

@@ -94,7 +94,10 @@ fn parse(
                 .map(|access| Entry::Access(access, None))
                 .ok_or("expected `r KEY VALUE`, `w KEY VALUE`, --- or ==="),
         };
-        progress.items.push((line.at, entry.map_err(|why| SyntaxError::new(line.at, why))?));
+        progress.items.push((
+            line.at,
+            Some(entry.map_err(|why| line.explain(SyntaxError::new(line.at, why)))?),
+        ));
     }
     progress.at = text.len();
     Ok(())

@@ -40,8 +40,8 @@ pub(super) struct Progress<S, T> {
     pub(super) at: usize,
     /// What the parser must know at that offset.
     pub(super) state: S,
-    /// What was parsed, each with its offset.
-    pub(super) items: Vec<(usize, T)>,
+    /// What was parsed, each with its offset. `None` is a line that only marks a phase of the test.
+    pub(super) items: Vec<(usize, Option<T>)>,
 }
 
 type Parser<'a, S, T> =
@@ -75,6 +75,18 @@ pub(super) struct Source<'a> {
     pub(super) threads: usize,
     /// The place of the first text that is not parsed yet.
     pub(super) place: Place,
+    pub(super) remarks: &'a mut Remarks,
+}
+
+/// What the files of a history have besides operations.
+#[derive(Default)]
+pub(super) struct Remarks {
+    /// How many lines only mark a phase.
+    pub(super) marks: u64,
+    /// The last lines that were read, although they have no newline and may go on.
+    pub(super) open_lines: Vec<u64>,
+    /// Why a last line without a newline could not be read.
+    pub(super) cut_line: Option<HistoryError>,
 }
 
 impl Source<'_> {
@@ -84,6 +96,7 @@ impl Source<'_> {
         parser: Parser<'_, S, T>,
         mut consume: impl FnMut(Place, T) -> Result<(), HistoryError>,
     ) -> Result<S, HistoryError> {
+        let first_line = self.place.line;
         let mut workers = Vec::new();
         let mut state = S::default();
         let mut undecoded = Vec::new();
@@ -117,7 +130,10 @@ impl Source<'_> {
                 for (at, item) in progress.items.drain(..) {
                     self.place = self.place.after(&bytes[counted..at]);
                     counted = at;
-                    consume(self.place, item)?;
+                    match item {
+                        Some(item) => consume(self.place, item)?,
+                        None => self.remarks.marks += 1,
+                    }
                 }
                 self.place = self.place.after(&bytes[counted..progress.at]);
                 state.clone_from(&progress.state);
@@ -125,11 +141,24 @@ impl Source<'_> {
 
                 // Without a newline, the block may end within a word, which can cause any error.
                 let may_go_on = |error: &SyntaxError| error.is_cut || !block.text.ends_with('\n');
+                let is_in_last_line = block.is_last
+                    && self.place.line > first_line
+                    && !rest.is_empty()
+                    && !rest.contains('\n');
                 match std::mem::replace(result, Ok(())) {
+                    Err(error) if error.is_cut && is_in_last_line => {
+                        self.remarks.cut_line = Some(start.locate(&block.text, error));
+                        return Ok(state);
+                    }
                     Err(error) if block.is_last || !may_go_on(&error) => {
                         return Err(start.locate(&block.text, error));
                     }
-                    _ if block.is_last => return Ok(state),
+                    _ if block.is_last => {
+                        self.remarks
+                            .open_lines
+                            .extend(is_open(&block.text).then_some(self.place.line));
+                        return Ok(state);
+                    }
                     _ if rest.len() < LONGEST_BYTES => {}
                     Err(error) if !error.is_cut => return Err(start.locate(&block.text, error)),
                     _ => return Err(self.too_long()),
@@ -172,6 +201,13 @@ impl Source<'_> {
         let problem = format!("the line or operation is longer than {LONGEST_LINE_BYTES} bytes");
         Place { column: LONGEST_LINE_BYTES, ..self.place }.refuse(problem)
     }
+}
+
+/// Returns whether the last value of a text may go on, as `12` may be the start of `123`.
+fn is_open(text: &str) -> bool {
+    let text = text.trim_end_matches(' ');
+    let is_closed = text.ends_with(['\n', '\r', '}', ']', ')', '"']) || text.ends_with("nil");
+    !text.is_empty() && !is_closed
 }
 
 /// Returns the offset after the last newline, or else the offset of the last character, which may be incomplete.

@@ -67,6 +67,13 @@ pub(super) struct Line<'a> {
     pub(super) terminated: bool,
 }
 
+impl Line<'_> {
+    /// Returns an error of this line. Without a newline, the line may only lack its end.
+    pub(super) fn explain(&self, error: SyntaxError) -> SyntaxError {
+        SyntaxError { is_cut: !self.terminated, ..error }
+    }
+}
+
 /// Iterates over the lines that are not blank.
 pub(super) fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     let mut at = 0;

@@ -11,10 +11,6 @@
 //! An error may span several lines, for example with a stack trace. These lines belong to the
 //! preceding operation. However, a line that begins like an operation is never a continuation: if
 //! it does not parse, it is refused as corrupt.
-//!
-//! A number at the end of the file may be cut off: `12` may be the start of `123`. So a last line
-//! without a newline is left out, unless the earlier lines show that it is complete. The history
-//! records that a line was left out.
 
 use super::edn::Reader;
 use super::raw::{self, RawEvent, RecordedProcess, kind};
@@ -22,7 +18,7 @@ use super::source::{Block, Progress};
 use super::text::{Line, SyntaxError, lines, offset_of};
 use super::{ForeignOptions, Format, scalar};
 use crate::name::NameInterner;
-use crate::{Kind, Name, Operation, Process, value_text};
+use crate::{Kind, Name};
 use serde_json::Value;
 
 const CELLS: &str = "expected process, type, function and value between tabs";
@@ -44,13 +40,13 @@ pub(super) fn parse(
         let event = finish(event, &line, Format::Txt, options, names)?;
         // A trailing tab opens the cell of the error, so its text may begin on the next line.
         progress.state = event.error.is_some() || line.text.ends_with('\t');
-        progress.items.push((line.at, event));
+        progress.items.push((line.at, Some(event)));
     }
     progress.at = text.len();
     Ok(())
 }
 
-/// Normalizes the event of a line, and marks it if the end of the line may be missing.
+/// Normalizes the event of a line.
 pub(super) fn finish(
     event: Result<RawEvent, SyntaxError>,
     line: &Line<'_>,
@@ -61,20 +57,7 @@ pub(super) fn finish(
     let event = event.and_then(|event| {
         event.normalized(format, options, names).map_err(|why| SyntaxError::new(line.at, why))
     });
-    if line.terminated {
-        return event;
-    }
-    let last = line.text.split_whitespace().next_back().unwrap_or_default();
-    let is_closed =
-        last.ends_with([']', '}', ')', '"']) || matches!(last, "nil" | "true" | "false");
-    Ok(match event {
-        Ok(event) => RawEvent { may_be_cut: event.error.is_none() && !is_closed, ..event },
-        // Only a number can be known to be whole, so this event is left out.
-        Err(_) => RawEvent {
-            may_be_cut: true,
-            ..RawEvent::new(RecordedProcess::Nemesis, Kind::Info, None, Value::Null)
-        },
-    })
+    event.map_err(|error| line.explain(error))
 }
 
 /// Returns whether the first cells of this line look like an operation.
@@ -112,56 +95,6 @@ fn is_type(word: &str) -> bool {
     word.strip_prefix(':').is_some_and(|name| kind(name).is_ok())
 }
 
-/// Returns whether the value is a number that can safely be treated as untruncated. This holds if
-/// no correct system could have answered with a longer number that starts with the same digits.
-/// Accepting the number then cannot cause a false alarm.
-pub(super) fn has_whole_number(event: &RawEvent, earlier: &[Operation]) -> bool {
-    let (Some(number), RecordedProcess::Client(client)) = (event.value.as_i64(), event.process)
-    else {
-        return false;
-    };
-    let invocation = earlier.iter().rfind(|other| other.process == Process::Client(client));
-    // A completion that repeats its argument is whole.
-    if event.kind != Kind::Invoke && invocation.is_some_and(|asked| asked.input == event.value) {
-        return true;
-    }
-    if event.kind != Kind::Ok || !matches!(event.f.as_deref(), Some("read" | "dequeue")) {
-        return false;
-    }
-    // In a counter, the number is whole if one more digit would exceed what the counter can have reached.
-    if let Some(counter_limit) = counter_limit(earlier) {
-        return number == 0 || 10 * magnitude(&event.value) > counter_limit;
-    }
-    // Otherwise the number must have occurred before, and no longer value may begin with its digits.
-    let digits = number.to_string();
-    let texts = earlier.iter().flat_map(items).map(value_text);
-    let mut with_same_start = texts.filter(|text| text.starts_with(&digits)).peekable();
-    with_same_start.peek().is_some() && with_same_start.all(|text| text == digits)
-}
-
-/// Returns the largest magnitude that a counter can have reached, or `None` if nothing was added.
-fn counter_limit(earlier: &[Operation]) -> Option<u128> {
-    let adds = earlier.iter().filter(|other| other.f == "add");
-    let added: u128 = adds.map(|add| magnitude(&add.input)).sum();
-    if added == 0 {
-        return None;
-    }
-    // The limit assumes that all adds came on top of the largest number seen so far.
-    let largest_seen = earlier.iter().flat_map(items).map(magnitude).max().unwrap_or(0);
-    Some(added + largest_seen)
-}
-
-/// Returns the argument and the answer of an operation. A list counts as its items.
-fn items(operation: &Operation) -> impl Iterator<Item = &Value> {
-    let values = operation.answer().into_iter().chain([&operation.input]);
-    values.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
-}
-
-/// Returns the absolute value of an integer, and 0 for other values.
-fn magnitude(value: &Value) -> u128 {
-    value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()))
-}
-
 /// Parses the operation in `operation_text`, which is a part of the line.
 pub(super) fn operation(
     line: &Line<'_>,
@@ -196,6 +129,9 @@ pub(super) fn operation(
     };
 
     let error = Some(error.trim()).filter(|error| !error.is_empty()).map(Name::from);
+    // A word such as `:return` does not say that the operation happened.
+    let kind =
+        if kind == Kind::Ok && type_cell != ":ok" && error.is_some() { Kind::Info } else { kind };
     Ok(RawEvent { error, ..RawEvent::new(process, kind, Some(names.intern(f)), value) })
 }
 

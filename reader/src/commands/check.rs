@@ -192,12 +192,12 @@ fn report_arguments(path: &Path, args: &HistoryArgs) -> String {
         args.format.0.map(|format| format!("--format={}", format.name())),
         args.initial.as_ref().map(|value| format!("--initial={}", history::value_text(value))),
         args.consistency.as_ref().map(|level| format!("--consistency={level}")),
-        args.absent.as_ref().map(|word| format!("--absent={}", history::value_text(word))),
         args.independent.then(|| "--independent".to_owned()),
         args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
     ];
     let fields = args.fields.iter().map(|field| format!("--field={field}"));
-    let words = words.into_iter().flatten().chain(fields);
+    let absent = args.absent.iter().map(|word| format!("--absent={}", history::value_text(word)));
+    let words = words.into_iter().flatten().chain(absent).chain(fields);
     let flags = words.map(|word| format!(" {}", history::shell_word(&word)));
     records::values::text::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
 }

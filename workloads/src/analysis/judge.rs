@@ -2,7 +2,8 @@
 //!
 //! Eventually consistent workloads need final reads, but most foreign histories do not mark any. In
 //! that case a read counts as final if it began after every acknowledged change had ended, and no
-//! other read began after it.
+//! other read was invoked after it, answered or not. It must not be older than a fault or a healing that the last read
+//! follows.
 
 use crate::promise::{FINAL, answer_and_end};
 use crate::{DecodeError, Examination, JudgeOptions, Workload};
@@ -56,10 +57,11 @@ fn with_final_reads(history: &History) -> Option<History> {
     let changes = operations.iter().filter(|operation| operation.f != "read");
     let last_change_end =
         changes.filter_map(answer_and_end).map(|(_, end)| end).max().unwrap_or_default();
-    let is_answered_read =
-        |operation: &Operation| operation.f == "read" && answer_and_end(operation).is_some();
-    let reads = operations.iter().filter(|operation| is_answered_read(operation));
-    let last_read_start = reads.map(|read| read.start).max()?;
+    let reads = operations.iter().filter(|operation| operation.f == "read");
+    let last_read = reads.max_by_key(|read| read.start)?;
+    let last_read_start = last_read.start;
+    let nemesis = history.nemesis.iter().map(|event| event.index);
+    let last_nemesis_event = nemesis.filter(|index| *index < last_read.index).max();
     // A read that began before the last change had ended cannot be final.
     if last_read_start <= last_change_end {
         return None;
@@ -67,7 +69,7 @@ fn with_final_reads(history: &History) -> Option<History> {
 
     let mut history = history.clone();
     for read in history.operations.iter_mut().filter(|operation| operation.f == "read") {
-        let follows_changes = read.start > last_change_end;
+        let follows_changes = read.start > last_change_end && Some(read.index) > last_nemesis_event;
         let overlaps_last_read =
             answer_and_end(read).is_some_and(|(_, end)| end >= last_read_start);
         if follows_changes && overlaps_last_read {
@@ -112,5 +114,9 @@ mod tests {
         let mut later = lines("[]").to_vec();
         later.push(Ok("add", "2", "2"));
         assert_eq!(told(&later), Verdict::Unknown);
+
+        let mut unanswered = lines("[]").to_vec();
+        unanswered.push(Fail("read", "null"));
+        assert_eq!(told(&unanswered), Verdict::Unknown, "the final read is the one that failed");
     }
 }

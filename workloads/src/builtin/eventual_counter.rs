@@ -247,8 +247,8 @@ fn verdict(
             match PossibleSums::of(i128::from(initial) + certain, &open, stop) {
                 Err(why) => {
                     return WorkloadVerdict::Unknown(format!(
-                        "{why} {}",
-                        pluralized(open.len(), "add of unknown outcome")
+                        "{why} {} of unknown outcome",
+                        pluralized(open.len(), "add")
                     ));
                 }
                 Ok(possible) => cached = Some(CachedSums { certain, open, possible }),

@@ -1,30 +1,16 @@
 //! Settles what an answer means where that depends on other records, and refuses answers that can be read in two ways.
 
-use super::call::{Notes, is_query, is_update, unclear_flag};
-use super::record::Titles;
-use super::status::{Status, is_zero, not_an_outcome};
-use crate::foreign::raw;
+use super::call::{Notes, UNCLEAR_CAS, is_query, is_update, unclear_flag};
+use crate::foreign::fields::Titles;
 use crate::foreign::scalar::shortened;
+use crate::foreign::status::{Status, is_zero, not_an_outcome, observed, written};
+use crate::foreign::{MISMATCH, raw};
 use crate::{Header, Name, Nanos, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 
 /// Why a file is refused, with the position of the operation that shows it.
 pub(super) type Refusal = (usize, String);
-
-/// Returns the value that an operation stores.
-fn written(operation: &Operation) -> Option<&Value> {
-    match operation.f.as_str() {
-        "write" | "enqueue" => Some(&operation.input),
-        "cas" => operation.input.get(1),
-        _ => None,
-    }
-}
-
-/// Returns the value that a read or a dequeue found.
-pub(super) fn observed(operation: &Operation) -> Option<&Value> {
-    operation.answer().filter(|_| matches!(operation.f.as_str(), "read" | "dequeue"))
-}
 
 /// Turns each answer such as `timeout` into an outcome, unless the word is among the arguments or the `given` values.
 /// Returns how many outcomes became unknown.
@@ -64,7 +50,8 @@ pub(super) fn settle_words(operations: &mut [Operation], notes: &[Notes], given:
             }
             _ => {
                 unknown += 1;
-                Outcome::Info { index: Some(0), time: Some(Nanos(0)), error: None }
+                let error = (word == Status::Error).then(|| text.as_str().into());
+                Outcome::Info { index: Some(0), time: Some(Nanos(0)), error }
             }
         };
     }
@@ -250,24 +237,33 @@ pub(super) fn unify_absent_values(operations: &mut [Operation], initial: &Value,
     }
 }
 
-/// Fails if a read omits its value although a key can hold 0, `""` or false, which Go's `omitempty` omits too.
-pub(super) fn refuse_omitted_zeros(
-    operations: &[Operation],
+/// Makes a flag false where it is left out, if other records of the function have it true and none has it false. Go's
+/// `omitempty` writes such files. Fails if a compare-and-set still does not say whether it swapped.
+pub(super) fn settle_omitted_flags(
+    operations: &mut [Operation],
     notes: &[Notes],
-    initial: &Value,
+    is_table: bool,
 ) -> Result<(), Refusal> {
-    let Some(position) = notes.iter().position(|notes| notes.omits_value) else { return Ok(()) };
-    let mut stored = operations.iter().filter_map(written).chain([initial]);
-    match stored.find(|value| **value == 0 || **value == "" || **value == false) {
-        Some(zero) => Err((
-            position,
-            format!(
-                "this answer has no value, which may mean absent or {zero}; write it out, or pass \
-                 `--absent '{zero}'` for a key-value store"
-            ),
-        )),
-        None => Ok(()),
+    let flags =
+        operations.iter().zip(notes).filter_map(|(it, notes)| Some((&it.f, notes.success?)));
+    let stated = HashSet::<(Name, bool)>::from_iter(flags.map(|(f, flag)| (f.clone(), flag)));
+
+    for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
+        let has = |flag| stated.contains(&(operation.f.clone(), flag));
+        if notes.success.is_some() || operation.answer().is_none() {
+            continue;
+        }
+        if !is_table && has(true) && !has(false) && (notes.omits_swapped || !notes.is_declared_ok) {
+            let error = Some(Name::from(if notes.omits_swapped { MISMATCH } else { "false" }));
+            operation.outcome = match notes.omits_swapped {
+                true => Outcome::Fail { index: 0, time: Nanos(0), error },
+                false => Outcome::Info { index: Some(0), time: Some(Nanos(0)), error },
+            };
+        } else if notes.omits_swapped && !notes.is_declared_ok {
+            return Err((position, UNCLEAR_CAS.to_owned()));
+        }
     }
+    Ok(())
 }
 
 /// Fails if an object may be a stored value as well as an envelope around one.

@@ -1,15 +1,18 @@
 //! Works out what one record says by itself: its function, argument, outcome and answer.
 
-use super::record::{Extras, Memo, Record, Titles};
-use super::status::{self, Status, flag, is_zero};
+use super::record::{Extras, Record};
 use super::timing::Interval;
-use crate::foreign::fields::{Field, folded};
+use crate::foreign::fields::{Field, Memo, Titles, folded, join_key};
 use crate::foreign::scalar::shortened;
+use crate::foreign::status::{self, Status, flag, is_lookup, is_zero};
 use crate::foreign::{ForeignOptions, MISMATCH, assemble, raw};
 use crate::name::{NameInterner, with_key_text};
-use crate::{Name, Nanos, Operation, Outcome, Process, normalize_numbers, value_text};
+use crate::{Name, Nanos, Operation, Outcome, Process, key_text, normalize_numbers, value_text};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
+
+pub(super) const UNCLEAR_CAS: &str = "this cas does not say whether it swapped; give it the result true or false, or \
+    name its flag with `--field swapped=NAME`";
 
 /// Returns whether a function has an answer and no argument.
 pub(super) fn is_query(f: &str) -> bool {
@@ -36,8 +39,12 @@ pub(super) struct Call {
 /// What a record says beyond its operation.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Notes {
-    /// Whether the record has a field for its outcome, even an empty one.
-    pub(super) has_outcome_field: bool,
+    /// The truth value that says whether the operation succeeded, or whether a compare-and-set swapped.
+    pub(super) success: Option<bool>,
+    /// Whether a compare-and-set ended without an error, and has no such truth value.
+    pub(super) omits_swapped: bool,
+    /// Whether a query has no field for its answer.
+    pub(super) lacks_answer: bool,
     /// Whether a status or a flag says that the operation happened.
     pub(super) is_declared_ok: bool,
     pub(super) has_unclear_error: bool,
@@ -56,8 +63,7 @@ pub(super) struct Notes {
 /// Converts the records of one block.
 pub(super) struct Interpreter<'a> {
     has_model: bool,
-    /// The caller's word for an absent value.
-    absent: Option<&'a Value>,
+    options: &'a ForeignOptions,
     pub(super) titles: Titles<'a>,
     functions: Memo<Name>,
     names: &'a mut NameInterner,
@@ -67,24 +73,29 @@ impl<'a> Interpreter<'a> {
     pub(super) fn new(options: &'a ForeignOptions, names: &'a mut NameInterner) -> Self {
         Self {
             has_model: options.has_model(),
-            absent: options.absent.as_ref(),
+            options,
             titles: Titles::new(&options.fields),
             functions: Memo::new(),
             names,
         }
     }
 
-    /// Converts a record, and leaves it empty.
+    /// Converts a record, and leaves it empty. Returns `None` if it only marks a phase.
     #[inline(always)]
-    pub(super) fn call(&mut self, record: &mut Record) -> Result<Call, String> {
+    pub(super) fn call(&mut self, record: &mut Record) -> Result<Option<Call>, String> {
+        if record.is_mark() {
+            *record = Record::default();
+            return Ok(None);
+        }
         let mut notes = Notes::default();
         let f = self.function(record, &mut notes)?;
         let interval = Interval::of(record)?;
-        let label = |field| record.get(field).filter(|cell| !cell.is_null());
-        let client = label(Field::Client).map(|it| with_key_text(it, |text| SmolStr::new(text)));
-        let key = label(Field::Key).map(|it| with_key_text(it, |text| self.names.intern(text)));
+        let client = record.get(Field::Client).filter(|cell| !cell.is_null());
+        let client = client.map(|it| with_key_text(it, |text| SmolStr::new(text)));
+        let key =
+            join_key(&mut record.key).map(|it| with_key_text(&it, |text| self.names.intern(text)));
 
-        let (mut status, error) = stated_status(record, self.absent, &mut notes)?;
+        let (mut status, error) = stated_status(record, &f, self.options, &mut notes)?;
         let output = self.output(record, &f, &mut status, &mut notes);
         let (mut input, output) = self.values(record, &f, output)?;
         normalize_numbers(&mut input);
@@ -106,9 +117,12 @@ impl<'a> Interpreter<'a> {
             _ if interval.end.is_none() => Outcome::Info { index: None, time: None, error: None },
             (Some(Status::Mismatch), "cas") => mismatch(),
             (None | Some(Status::Ok), "cas") if !self.has_model => {
-                match has_swapped(flag(record.take(Field::Swapped))?, output, status, &input)? {
-                    true => Outcome::Ok { index, time, value: input.clone() },
-                    false => mismatch(),
+                notes.success = has_swapped(flag(record.take(Field::Swapped))?, output, &input)?;
+                notes.omits_swapped = notes.success.is_none();
+                notes.is_declared_ok = status.is_some();
+                match notes.success {
+                    Some(false) => mismatch(),
+                    _ => Outcome::Ok { index, time, value: input.clone() },
                 }
             }
             (None | Some(Status::Ok), _) => {
@@ -138,7 +152,7 @@ impl<'a> Interpreter<'a> {
             unusual: None,
         };
         record.clear();
-        Ok(Call { operation, client, interval, notes, extras: record.extras.take() })
+        Ok(Some(Call { operation, client, interval, notes, extras: record.extras.take() }))
     }
 
     /// Returns the function, and takes the envelopes apart as far as the function allows.
@@ -288,7 +302,9 @@ impl<'a> Interpreter<'a> {
         // Outside a cas, Go's `Ok: false` may be an unused field, a missing key or an error.
         let may_be_unused = notes.is_declared_ok && !notes.has_envelope;
         let is_false_unexplained = swapped == Some(false) && found.is_none() && !may_be_unused;
-        notes.omits_value = record.omits_value && found.is_none() && is_query(f);
+        notes.lacks_answer = is_query(f) && output.is_none() && found.is_none();
+        notes.omits_value =
+            notes.lacks_answer || record.omits_value && found.is_none() && is_query(f);
         notes.is_declared_ok |= swapped == Some(true);
         notes.flags = [found, swapped];
 
@@ -296,10 +312,9 @@ impl<'a> Interpreter<'a> {
             // Nothing was found, so any output is only a placeholder, such as Go's zero value.
             ("read" | "dequeue", _) if found == Some(false) => Value::Null,
             _ if is_false_unexplained && !self.has_model => return Err(unclear_flag(f)),
-            ("read" | "dequeue", Some(Value::Null)) if found == Some(true) => {
+            ("read" | "dequeue", None | Some(Value::Null)) if found == Some(true) => {
                 return Err(record.lacks("the value that it found", "result"));
             }
-            (_, None) if is_query(f) => return Err(record.lacks("its answer", "result")),
             (_, None) if self.has_model || f == "contains" => found.or(swapped).into(),
             (_, output) => output.unwrap_or_default(),
         };
@@ -329,27 +344,33 @@ pub(super) fn unclear_flag(f: &str) -> String {
 /// Returns what the fields for the outcome say, and the text of the error.
 fn stated_status(
     record: &mut Record,
-    absent: Option<&Value>,
+    f: &str,
+    options: &ForeignOptions,
     notes: &mut Notes,
 ) -> Result<(Option<Status>, Option<String>), String> {
     let fields = [Field::Type, Field::Outcome, Field::Error, Field::TimedOut];
-    notes.has_outcome_field = fields.iter().any(|field| record.get(*field).is_some());
-    if !notes.has_outcome_field {
+    if fields.iter().all(|field| record.get(*field).is_none()) {
         return Ok((None, None));
     }
     let [kind, outcome, error, timed_out] = fields.map(|field| record.take(field));
+    notes.success = outcome.as_ref().and_then(Value::as_bool);
 
     let mut status = None;
+    let mut error = error.as_ref().and_then(status::error_text);
     for cell in [kind, outcome].iter().flatten() {
-        status = status.max(Status::of_cell(cell)?);
-    }
-    let error = error.as_ref().and_then(status::error_text);
-    // The text of an error does not promise that the operation had no effect.
-    let by_error = error.as_deref().map(|error| {
-        if absent.is_some_and(|word| word == error) {
-            return Status::NotFound;
+        let stated = Status::of_cell(cell);
+        // The status of a read may be all that it says about its error.
+        if is_lookup(f) && error.is_none() && matches!(stated, Err(_) | Ok(Some(Status::Error))) {
+            error = Some(key_text(cell));
         }
-        Status::of_word(error).filter(|it| *it != Status::Fail).unwrap_or(Status::Error)
+        if is_lookup(f) && error.as_deref().is_some_and(|error| options.means_absent(error)) {
+            return Ok((Some(Status::NotFound), None));
+        }
+        status = status.max(stated?);
+    }
+    let by_error = error.as_deref().map(|error| match options.means_absent(error) {
+        true => Status::NotFound,
+        false => Status::of_error(error),
     });
     let has_timed_out = flag(timed_out)? == Some(true);
     if status == Some(Status::Ok) && (has_timed_out || by_error == Some(Status::Error)) {
@@ -396,22 +417,19 @@ fn cas_pair(
     })
 }
 
-/// Returns whether a compare-and-set that ended without an error took effect.
+/// Returns whether a compare-and-set that ended without an error took effect, or `None` if it does not say.
 fn has_swapped(
     swapped: Option<bool>,
     output: Option<Value>,
-    status: Option<Status>,
     pair: &Value,
-) -> Result<bool, String> {
+) -> Result<Option<bool>, String> {
     match (swapped, output.unwrap_or_default()) {
         (Some(swapped), Value::Bool(result)) if swapped != result => Err(format!(
             "this cas has `ok` or `swapped` {swapped}, and the result {result}; keep only the field \
              that says whether it swapped"
         )),
-        (Some(swapped), _) | (None, Value::Bool(swapped)) => Ok(swapped),
-        (None, output) if status.is_some() && (output.is_null() || output == *pair) => Ok(true),
-        _ => {
-            Err("this cas does not say whether it swapped; give it the result true or false".into())
-        }
+        (Some(swapped), _) | (None, Value::Bool(swapped)) => Ok(Some(swapped)),
+        (None, output) if output.is_null() || output == *pair => Ok(None),
+        _ => Err(UNCLEAR_CAS.to_owned()),
     }
 }

@@ -7,32 +7,31 @@
 //! ```
 //!
 //! `record` sorts the fields of JSON, or of a `table`, by their meanings. `call` turns each record into an operation,
-//! with the help of `status` and `timing`. The rest needs all operations: `unknown` refuses fields that may matter,
-//! `answers` settles what the answers mean, and `clients` gives each operation a sequential process.
+//! with the help of `timing`. The rest needs all operations: `answers` settles what the answers mean, and
+//! `clients` gives each operation a sequential process.
 
 mod answers;
 mod call;
 mod clients;
 mod record;
-mod status;
 mod table;
 mod timing;
-mod unknown;
 
-use super::scalar::listed;
+use super::fields::Titles;
+use super::ignored::IgnoredFields;
+use super::scalar::{shortened, unknown_fields};
 use super::source::Source;
 use super::text::Place;
-use super::{ForeignOptions, Format, assemble, json, workload};
+use super::{ForeignOptions, Format, absent, assemble, json, workload};
 use crate::pairing::Pairing;
-use crate::{Header, History, HistoryError, Nanos, Order, Outcome};
+use crate::{Header, History, HistoryError, Nanos, Operation, Order, Outcome};
 use answers::Refusal;
 use call::{Call, Interpreter, Notes};
 use clients::Clients;
-use record::{Record, Titles};
+use record::{Extras, Record};
 use serde_json::Value;
 use std::collections::HashMap;
 use timing::{Interval, Scale};
-use unknown::{Gaps, UnknownFields};
 
 pub(super) use record::are_of_record;
 pub(super) use table::{is_table, some_titles};
@@ -46,7 +45,7 @@ pub(super) struct Records<'a> {
     notes: Vec<Notes>,
     spellings: HashMap<usize, Box<str>>,
     clients: Clients,
-    unknown: UnknownFields,
+    ignored: IgnoredFields,
     /// The fields of an object around the records.
     skipped: Vec<String>,
     has_table: bool,
@@ -67,7 +66,7 @@ impl<'a> Records<'a> {
             notes: Vec::new(),
             spellings: HashMap::new(),
             clients: Clients::default(),
-            unknown: UnknownFields::default(),
+            ignored: IgnoredFields::default(),
             skipped: Vec::new(),
             has_table: false,
             has_rich_values: false,
@@ -123,11 +122,11 @@ impl<'a> Records<'a> {
             }
         }
 
-        if let Some(extras) = extras {
-            for (name, value) in extras.unknown {
-                self.unknown.add(name, value);
-            }
-            self.spellings.extend(extras.spelling.map(|spelling| (self.lines.len(), spelling)));
+        let Extras { unknown, spelling } = extras.map(|extras| *extras).unwrap_or_default();
+        self.spellings.extend(spelling.map(|spelling| (self.lines.len(), spelling)));
+        self.ignored.add_request(&unknown, !call::is_query(&operation.f));
+        if operation.answer().is_some() {
+            self.ignored.add_success(&unknown);
         }
         self.history.operations.push(operation);
         self.lines.push(line);
@@ -154,6 +153,7 @@ impl<'a> Records<'a> {
         let assigned = self.clients.assign(&mut self.history, self.options.needs_sessions);
         assigned.map_err(|refusal| self.refuse(refusal))?;
         clients::number_events(&mut self.history.operations);
+        self.ignored.report(&self.skipped, &mut self.history);
         Ok((self.history, self.lines))
     }
 
@@ -170,13 +170,22 @@ impl<'a> Records<'a> {
     /// Gives each operation its outcome and its times. Fails if the file lacks something that every workload needs.
     fn settle_records(&mut self) -> Result<(), Refusal> {
         let History { operations, warnings, .. } = &mut self.history;
-        let unknown = self.unknown.names();
+        let unknown = unknown_fields(&self.ignored.names());
+        let has_answer = |(it, notes): (&Operation, &Notes)| {
+            call::is_query(&it.f) && it.answer().is_some() && !notes.lacks_answer
+        };
         if self.intervals.iter().all(|interval| interval.end.is_none()) {
-            let found = if unknown.is_empty() { "none".to_owned() } else { listed(&unknown) };
             let problem = "no operation has an end; name the field with that time, which cannot be a \
                            duration, with `--field end=NAME`";
-            return Err((0, format!("{problem} (unknown fields: {found})")));
+            return Err((0, format!("{problem}{unknown}")));
         }
+        if let Some(position) = self.notes.iter().position(|notes| notes.lacks_answer)
+            && !operations.iter().zip(&self.notes).any(has_answer)
+        {
+            let problem = "this operation needs its answer, in a field `result` or in one that `--field result=NAME` names";
+            return Err((position, format!("{problem}{unknown}")));
+        }
+        answers::settle_omitted_flags(operations, &self.notes, self.has_table)?;
 
         let given = Vec::from_iter(self.options.initial.iter().chain(&self.options.absent));
         let words = answers::settle_words(operations, &self.notes, &given);
@@ -190,8 +199,7 @@ impl<'a> Records<'a> {
         if errors > 0 {
             warnings.push(format!(
                 "{errors} of the operations ended with an error, and may have taken effect; give \
-                 the outcome `fail` to those that certainly did not. If the error of a read means \
-                 that it found nothing, pass `--absent ERROR`, or `--field found=NAME` for a flag"
+                 the outcome `fail` to those that certainly did not"
             ));
         }
 
@@ -199,33 +207,24 @@ impl<'a> Records<'a> {
         self.set_times()
     }
 
-    /// Fails if a key is missing, or if an unknown field may hold what is missing.
-    fn check_fields(&mut self) -> Result<(), Refusal> {
-        let operations = &self.history.operations;
+    /// Fails if a key is missing, or if an ignored field may be an argument that a model needs.
+    fn check_fields(&self) -> Result<(), Refusal> {
         if let Some(position) = self.first_keyless_access.filter(|_| self.has_keyed_access) {
             return Err((
                 position,
                 "this operation has no key, and others have one; fill it in".into(),
             ));
         }
-
-        let mut ignored = self.unknown.names();
-        ignored.extend(self.skipped.iter().map(String::as_str));
-        if ignored.is_empty() {
-            return Ok(());
+        match self.ignored.find_argument().filter(|_| self.options.has_model()).map(shortened) {
+            Some(name) => Err((
+                0,
+                format!(
+                    "the field `{name}` is not understood, and may hold an argument; pass `--field \
+                 value={name}`, another meaning, or `--field ignore={name}`"
+                ),
+            )),
+            None => Ok(()),
         }
-        let mut answers = operations.iter().filter_map(answers::observed).peekable();
-        let gaps = Gaps {
-            key: operations.iter().all(|operation| operation.key.is_none()),
-            outcome: !self.notes.iter().any(|notes| notes.has_outcome_field),
-            answers: answers.peek().is_some() && answers.all(status::is_zero),
-            output_field: !self.notes.iter().any(|notes| notes.has_output),
-            arguments: self.options.has_model(),
-        };
-        self.unknown.check(operations.len(), &gaps).map_err(|problem| (0, problem))?;
-        let warning = format!("these fields are ignored: {}", listed(&ignored));
-        self.history.warnings.push(warning);
-        Ok(())
     }
 
     fn set_times(&mut self) -> Result<(), Refusal> {
@@ -256,11 +255,16 @@ impl<'a> Records<'a> {
 
     /// Gives the answers the form that the workload expects.
     fn settle_answers(&mut self) -> Result<(), Refusal> {
-        let History { operations, header, absent_assumed, .. } = &mut self.history;
-        *absent_assumed = self.options.absent.is_none();
-        if *absent_assumed {
-            answers::refuse_omitted_zeros(operations, &self.notes, &header.initial)?;
+        self.history.absent_assumed = self.options.absent.is_empty();
+        // Where a flag says that a value was found, a read without the flag has found nothing.
+        if let Some(position) = self.notes.iter().position(|notes| notes.omits_value)
+            && self.history.absent_assumed
+            && self.notes.iter().all(|notes| notes.flags[0] != Some(true))
+        {
+            absent::refuse_omitted_zeros(&self.history).map_err(|problem| (position, problem))?;
         }
+
+        let History { operations, header, .. } = &mut self.history;
         answers::refuse_surplus_successes(operations, header)?;
         answers::settle_updates(operations, &self.notes, &header.workload)?;
         let compares_cells = self.has_table && !header.workload.ends_with("counter");

@@ -4,12 +4,13 @@
 //! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields are parts of an
 //! argument or an answer.
 
-use super::status::{Status, is_zero};
-use crate::Name;
-use crate::foreign::fields::{Field, FieldName, Title, folded};
+use crate::foreign::fields::{Field, FieldName, Title, Titles, folded};
+use crate::foreign::ignored::Cells;
 use crate::foreign::json::{self, Object};
-use crate::foreign::scalar::{listed, shortened};
+use crate::foreign::scalar::{shortened, unknown_fields};
+use crate::foreign::status::{Status, is_zero};
 use serde_json::{Map, Value};
+use smol_str::SmolStr;
 
 /// Returns whether these names are those of an operation with a start or an end.
 pub(in crate::foreign) fn are_of_record<'a>(
@@ -21,47 +22,7 @@ pub(in crate::foreign) fn are_of_record<'a>(
     has(&[Field::Start, Field::End]) && has(&[Field::Function, Field::Input, Field::Type])
 }
 
-/// Remembers what the first few distinct words of a file mean, because they repeat in each record.
-pub(super) struct Memo<T>(Vec<(Box<str>, T)>);
-
-impl<T: Clone> Memo<T> {
-    const SIZE: usize = 64;
-
-    pub(super) fn new() -> Self {
-        Self(Vec::new())
-    }
-
-    pub(super) fn get(&mut self, word: &str, meaning: impl FnOnce() -> T) -> T {
-        if let Some((_, known)) = self.0.iter().find(|(known, _)| **known == *word) {
-            return known.clone();
-        }
-        let meaning = meaning();
-        if self.0.len() < Self::SIZE {
-            self.0.push((word.into(), meaning.clone()));
-        }
-        meaning
-    }
-}
-
-/// Looks up the meanings of names.
-pub(super) struct Titles<'a> {
-    fields: &'a [FieldName],
-    known: Memo<Option<Title>>,
-}
-
-impl<'a> Titles<'a> {
-    pub(super) fn new(fields: &'a [FieldName]) -> Self {
-        Self { fields, known: Memo::new() }
-    }
-
-    fn get(&mut self, name: &str) -> Option<Title> {
-        self.known.get(name, || Title::parse(self.fields, name))
-    }
-
-    pub(super) fn field(&mut self, name: &str) -> Option<Field> {
-        self.get(name).map(|title| title.field)
-    }
-
+impl Titles<'_> {
     fn in_input(&mut self, name: &str) -> Option<Field> {
         match self.field(name)? {
             Field::Type => Some(Field::Function),
@@ -108,6 +69,8 @@ pub(super) struct Record {
     pub(super) end_unit: Option<i128>,
     /// Whether the envelope of the answer has no value, which then counts as null.
     pub(super) omits_value: bool,
+    /// The fields that make up the key.
+    pub(super) key: Cells,
     pub(super) extras: Option<Box<Extras>>,
 }
 
@@ -115,7 +78,7 @@ pub(super) struct Record {
 #[derive(Default)]
 pub(super) struct Extras {
     /// The fields whose names mean nothing.
-    pub(super) unknown: Vec<(Name, Value)>,
+    pub(super) unknown: Cells,
     /// How a table spells the written value, if that is not how JSON does.
     pub(super) spelling: Option<Box<str>>,
 }
@@ -145,12 +108,13 @@ impl Record {
         Ok(())
     }
 
-    fn unknown(&self) -> &[(Name, Value)] {
+    fn unknown(&self) -> &[(SmolStr, Value)] {
         self.extras.as_ref().map_or(&[], |extras| &extras.unknown)
     }
 
     pub(super) fn clear(&mut self) {
         self.omits_value = false;
+        self.key.clear();
         self.values.iter_mut().filter(|slot| slot.is_some()).for_each(|slot| *slot = None);
     }
 
@@ -162,7 +126,8 @@ impl Record {
         self.values[field as usize].take()
     }
 
-    /// Sets the field that the file calls `name`. Fails if another name has set it to something else.
+    /// Sets the field that the file calls `name`. Fails if another name has set it to something else, unless that
+    /// is empty or an outcome. Of two outcomes, the worse one counts.
     #[inline(always)]
     pub(super) fn set(
         &mut self,
@@ -178,23 +143,47 @@ impl Record {
             Field::Ignored => return Ok(()),
             Field::Start => self.start_unit = unit,
             Field::End => self.end_unit = unit,
+            Field::Key if !self.key.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) => {
+                self.key.push((name.into(), value));
+                return Ok(());
+            }
+            Field::Key if self.key.iter().any(|(_, part)| *part == value) => return Ok(()),
+            Field::Key => return Err(duplicate(shortened(name))),
             _ => {}
         }
+
         let slot = &mut self.values[field as usize];
-        if slot.as_ref().is_some_and(|earlier| *earlier != value) {
-            return Err(duplicate(shortened(name)));
+        let is_kept = match (slot.as_ref().filter(|earlier| **earlier != value), field) {
+            (None, _) => false,
+            (Some(earlier), Field::Outcome) => Status::of_cell(earlier)? > Status::of_cell(&value)?,
+            (Some(earlier), Field::Error | Field::Output)
+                if is_zero(earlier) || is_zero(&value) =>
+            {
+                is_zero(&value)
+            }
+            _ => return Err(duplicate(shortened(name))),
+        };
+        if !is_kept {
+            *slot = Some(value);
         }
-        *slot = Some(value);
         Ok(())
+    }
+
+    /// Returns whether the record is no operation, and only marks a phase of the test.
+    pub(super) fn is_mark(&self) -> bool {
+        use Field::{Client, End, Function, Input, Output, Start, Type, Value};
+        let has = |field| self.get(field).is_some_and(|cell| !cell.is_null());
+        let is_typed_operation = has(Type) && has(Start) && has(End);
+        let has_key = self.key.iter().any(|(_, part)| !part.is_null());
+        !(is_typed_operation
+            || has_key
+            || [Client, Function, Input, Value, Output].into_iter().any(has))
     }
 
     /// Says that `what` is missing, and which flag names it.
     pub(super) fn lacks(&self, what: &str, meaning: &str) -> String {
         let unknown = Vec::from_iter(self.unknown().iter().map(|(name, _)| name));
-        let found = match unknown.is_empty() {
-            true => String::new(),
-            false => format!("; the unknown fields are {}", listed(&unknown)),
-        };
+        let found = unknown_fields(&unknown);
         format!(
             "this operation needs {what}, in a field `{meaning}` or in one that `--field {meaning}=NAME` names{found}"
         )

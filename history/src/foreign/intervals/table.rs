@@ -17,6 +17,9 @@ use std::borrow::Cow;
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
+/// How many cells a row may have. The titles cannot be more, because they are in the first block.
+const MOST_CELLS: usize = FIRST_BLOCK_BYTES;
+
 /// Within how many lines with text the titles must be.
 const SEARCHED_LINES: usize = 20;
 
@@ -83,10 +86,13 @@ pub(super) fn parse(
         rows.next_row(&mut cells)?;
         // Files that were joined repeat their titles.
         let texts = || cells.iter().map(|cell| &*cell.text);
-        if !texts().all(str::is_empty) && !texts().eq(&columns.names) {
+        if matches!(&cells[..], [only] if only.text.starts_with('#')) {
+            progress.items.push((at, None));
+        } else if !texts().all(str::is_empty) && !texts().eq(&columns.names) {
             let call =
                 columns.fill(&mut record, &cells).and_then(|()| interpreter.call(&mut record));
-            progress.items.push((at, call.map_err(|problem| SyntaxError::new(at, problem))?));
+            let is_cut = !input[..rows.at].ends_with('\n');
+            progress.items.push((at, call.map_err(|problem| SyntaxError { at, problem, is_cut })?));
         }
         progress.at = rows.at;
     }
@@ -266,7 +272,7 @@ struct Rows<'a> {
 impl<'a> Rows<'a> {
     fn next_row(&mut self, cells: &mut Vec<Cell<'a>>) -> Result<(), SyntaxError> {
         cells.clear();
-        loop {
+        while cells.len() < MOST_CELLS {
             cells.push(self.next_cell()?);
             let is_last = self.input.as_bytes().get(self.at) != Some(&(self.separator as u8));
             self.at = self.input.len().min(self.at + 1);
@@ -274,6 +280,9 @@ impl<'a> Rows<'a> {
                 return Ok(());
             }
         }
+        let problem =
+            format!("this row has more than {MOST_CELLS} cells; give it one for each title");
+        Err(SyntaxError::new(self.at, problem))
     }
 
     /// Reads up to the next separator or newline.

@@ -74,12 +74,15 @@ pub struct HistoryArgs {
     pub independent: bool,
     /// Say what a field of the file means, such as `op=kind`; may be repeated
     ///
-    /// The usual meanings are client, op, key, value, result, read-result, status, error, start, end, time and ignore.
+    /// The usual meanings are client, op, key, value, result, read-result, swapped, status, error, start, end, time and
+    /// ignore. A field that is named as `key` joins the other fields of the key.
     #[arg(long = "field", value_name = "MEANING=NAME")]
     pub fields: Vec<history::FieldName>,
-    /// The answer that the file has for a missing key or an empty queue, such as `0` or `<empty>`
+    /// The answer or the error that the file has for a missing key or an empty queue, such as `0`; may be repeated
+    ///
+    /// `--absent null` says that no other answer or error means that.
     #[arg(long, value_name = "WORD", value_parser = word, allow_negative_numbers = true)]
-    pub absent: Option<serde_json::Value>,
+    pub absent: Vec<serde_json::Value>,
     /// The value of a key that was never written, as JSON, instead of the header's
     #[arg(long, value_name = "VALUE", value_parser = json_value, allow_negative_numbers = true)]
     pub initial: Option<serde_json::Value>,

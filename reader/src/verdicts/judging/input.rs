@@ -55,7 +55,7 @@ pub(super) fn foreign_flag(options: &CheckOptions) -> Option<&'static str> {
     let flags = [
         (options.independent, "--independent"),
         (!options.fields.is_empty(), "--field"),
-        (options.absent.is_some(), "--absent"),
+        (!options.absent.is_empty(), "--absent"),
         (!options.joined.is_empty(), "--join"),
     ];
     flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))
@@ -99,13 +99,31 @@ fn read_foreign(
         malformed(path, &error)
     };
 
-    reader.add(format, &mut input.whole()).map_err(|error| refuse(&files, error))?;
+    let mut added = reader.add(format, &mut input.whole());
     for path in limits.options.joined.iter().map(PathBuf::as_path) {
+        if added.is_err() {
+            break;
+        }
         let (format, input) = open(path, limits)?;
         files.push((path, reader.next_line()));
-        reader.add(format, &mut input.whole()).map_err(|error| refuse(&files, error))?;
+        added = reader.add(format, &mut input.whole());
     }
-    reader.finish().map(|(history, _)| history).map_err(|error| refuse(&files, error))
+    match added.and_then(|()| reader.finish()) {
+        Ok((history, _)) => Ok(history),
+        Err(HistoryError::Pair { .. }) if !options.independent => read_pairs(path, limits),
+        Err(error) => Err(refuse(&files, error)),
+    }
+}
+
+/// Reads a history again, whose values have turned out to be pairs of a key and a value.
+fn read_pairs(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
+    let why = "a function without an argument is invoked with [key nil], so each value is read as a pair, as with \
+               `--independent`";
+    let options = CheckOptions { independent: true, ..limits.options.clone() };
+    let mut history =
+        read(path, &limits.with_options(&options)).map_err(|failure| failure.hint(why))?;
+    history.warnings.push(why.to_owned());
+    Ok(history)
 }
 
 /// Detects the format. Reads on while the beginning may end within the first operation.
@@ -159,10 +177,14 @@ pub(super) fn open_plain<'a>(
     Some((format, input))
 }
 
+/// Returns the format of a file, if it begins like a history.
+pub(super) fn format_of(path: &Path) -> Option<Format> {
+    open_plain(path, &ReadLimits::new(&CheckOptions::default())).map(|(format, _)| format)
+}
+
 /// Returns whether a file is in the native format.
 pub(crate) fn is_native(path: &Path) -> bool {
-    let options = CheckOptions::default();
-    open_plain(path, &ReadLimits::new(&options)).is_some_and(|(format, _)| format == Format::Jsonl)
+    format_of(path) == Some(Format::Jsonl)
 }
 
 /// Returns the line of the operation with this index, or `None` if the file cannot be read again within the limits.

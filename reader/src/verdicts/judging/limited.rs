@@ -3,6 +3,7 @@
 //! The limits apply once an input is longer than [`FREE_BYTES`] or makes the reader wait. A short file is always
 //! read, so that the search can say how far it came.
 
+use super::open::Pipes;
 use super::{CheckOptions, memory};
 use checker::Halt;
 use nix::errno::Errno;
@@ -11,8 +12,8 @@ use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsFd;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// How much of an input is read regardless of the limits, in bytes.
@@ -28,14 +29,37 @@ pub(crate) struct ReadLimits<'a> {
     /// When the check began. The time limit counts from then.
     pub(crate) started: Instant,
     next_measurement: Mutex<Instant>,
-    halt: OnceLock<Halt>,
+    halt: Arc<OnceLock<Halt>>,
+    pub(super) pipes: Pipes,
 }
 
 impl<'a> ReadLimits<'a> {
     /// Starts the clock of a check.
     pub(crate) fn new(options: &'a CheckOptions) -> Self {
         let started = Instant::now();
-        Self { options, started, next_measurement: Mutex::new(started), halt: OnceLock::new() }
+        Self {
+            options,
+            started,
+            next_measurement: Mutex::new(started),
+            halt: Arc::default(),
+            pipes: Pipes::default(),
+        }
+    }
+
+    /// Returns the same limits for reading with other options.
+    pub(super) fn with_options<'b>(&self, options: &'b CheckOptions) -> ReadLimits<'b> {
+        let halt = Arc::clone(&self.halt);
+        ReadLimits {
+            started: self.started,
+            halt,
+            pipes: self.pipes.clone(),
+            ..ReadLimits::new(options)
+        }
+    }
+
+    /// Returns the same limits for reading what an earlier reading has taken from pipes.
+    pub(super) fn with_pipes(&self, pipes: &Pipes) -> Self {
+        Self { pipes: pipes.clone(), ..self.with_options(self.options) }
     }
 
     /// Returns whether reading must stop. Once true, it stays true.
@@ -94,7 +118,7 @@ impl<R: Read> Read for LimitedReader<'_, R> {
 
 /// A pipe or a terminal, on which a read waits only until a limit is reached.
 pub(super) struct LimitedPipe<'a> {
-    pub(super) pipe: File,
+    pub(super) pipe: &'a File,
     pub(super) limits: &'a ReadLimits<'a>,
 }
 
@@ -144,7 +168,7 @@ mod tests {
         let options = CheckOptions { budget: Duration::from_millis(10), ..CheckOptions::default() };
         let limits = ReadLimits::new(&options);
         let (reader, _writer) = io::pipe().unwrap();
-        let mut pipe = LimitedPipe { pipe: OwnedFd::from(reader).into(), limits: &limits };
+        let mut pipe = LimitedPipe { pipe: &OwnedFd::from(reader).into(), limits: &limits };
         assert!(pipe.read(&mut [0]).is_err());
         assert_eq!(limits.halt(), Some(Halt::Stopped));
     }

@@ -3,7 +3,7 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
-use super::open::STDIN;
+use super::open::Pipes;
 use super::stocktaking::{LoadedRecords, history_entries};
 use crate::verdicts::evidence::damage::Dependents;
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -53,6 +53,15 @@ pub struct CheckInput {
     /// Warnings about the files.
     pub notes: Vec<String>,
     pub further: FurtherRecords,
+    /// Where a history without a run folder can be read again.
+    pub(super) origin: Option<Origin>,
+}
+
+/// The path of a history, with what has come through pipes.
+#[derive(Debug)]
+pub(super) struct Origin {
+    pub(super) path: PathBuf,
+    pub(super) pipes: Pipes,
 }
 
 impl CheckInput {
@@ -70,7 +79,13 @@ impl CheckInput {
             let failure = Failure::usage(message).within(&input::name(path)).hint(hint);
             return Err(Failure { exit: Exit::Unknown, ..failure });
         }
-        Ok(Self::of_history(input::name(path), history?))
+        Ok(Self::of_file(path, history?, &limits))
+    }
+
+    /// Returns a history that was read from `path` within these limits.
+    pub(super) fn of_file(path: &Path, history: History, limits: &ReadLimits<'_>) -> Self {
+        let origin = Some(Origin { path: path.to_owned(), pipes: limits.pipes.clone() });
+        Self { origin, ..Self::of_history(input::name(path), history) }
     }
 
     /// Returns a history without a run folder.
@@ -87,6 +102,7 @@ impl CheckInput {
             waits: None,
             model: None,
             further: FurtherRecords::default(),
+            origin: None,
         }
     }
 
@@ -291,40 +307,6 @@ pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation
     let receipts = LineFile::of_run(folder.faults(), "faults").read().present();
     let observations = Observation::read_all(folder).present();
     (receipts.unwrap_or_default().0, observations.unwrap_or_default().0)
-}
-
-/// The history files that Jepsen and Maelstrom write, most precise first.
-const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
-
-/// Resolves a command-line path to a run folder or history file.
-pub fn locate(path: &Path) -> Result<PathBuf, Failure> {
-    find_history_file(find_run(path))
-}
-
-/// Returns the path itself if it exists, or else the run of that name in `results`.
-fn find_run(path: &Path) -> PathBuf {
-    let among = Path::new("results").join(path);
-    let is_file = path.exists() || path == Path::new(STDIN);
-    if !is_file && among.is_dir() { among } else { path.to_owned() }
-}
-
-/// Returns the history file in the folder of a Jepsen run. Any other path is returned unchanged.
-///
-/// # Errors
-/// When the folder holds no history.
-fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
-    if !path.is_dir() || RunFolder::is_run(&path) {
-        return Ok(path);
-    }
-    // A Jepsen run that was killed leaves empty files.
-    let has_text =
-        |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
-    let found = JEPSEN_HISTORIES.iter().map(|name| path.join(name)).find(has_text);
-    found.ok_or_else(|| {
-        let looked_for = JEPSEN_HISTORIES.join(", ");
-        Failure::usage(format!("{} is not a run folder and holds no history", path.display()))
-            .hint(format!("a run folder has a plan, and a folder of Jepsen one of {looked_for}"))
-    })
 }
 
 /// Reads the plan of a run for a replay.

@@ -13,10 +13,12 @@ mod figures;
 mod input;
 mod limited;
 mod load;
+mod locate;
 mod marks;
 mod memory;
 mod model;
 mod open;
+mod readings;
 pub mod shortfall;
 mod stocktaking;
 mod streamed;
@@ -24,9 +26,10 @@ mod streamed;
 pub(crate) use figures::counts;
 pub(crate) use input::{is_native, name as input_name};
 pub(crate) use limited::ReadLimits;
+pub use load::read_cluster_events;
 pub(crate) use load::recorded_directory;
 pub use load::{CheckInput, original_directory, read_plan};
-pub use load::{locate, read_cluster_events};
+pub use locate::locate;
 pub use memory::resident as resident_bytes;
 pub(crate) use model::model_flag;
 pub use model::try_model;
@@ -80,8 +83,8 @@ pub struct CheckOptions {
     pub independent: bool,
     /// The meanings of a foreign history's fields that do not have their usual names.
     pub fields: Vec<FieldName>,
-    /// The answer that stands for an absent value in a foreign history.
-    pub absent: Option<Value>,
+    /// The answers and errors that stand for an absent value in a foreign history.
+    pub absent: Vec<Value>,
     /// Further files that belong to the same history.
     pub joined: Vec<PathBuf>,
     /// Whether to return a legal order of the operations of each valid key.
@@ -106,7 +109,7 @@ impl Default for CheckOptions {
             format: None,
             independent: false,
             fields: Vec::new(),
-            absent: None,
+            absent: Vec::new(),
             joined: Vec::new(),
             certify: false,
             prove: false,
@@ -161,7 +164,7 @@ pub(crate) fn read_and_judge(
     if let Some(output) = unread(path, CheckName::History, &limits) {
         return Ok(output);
     }
-    let recorded = CheckInput::of_history(input::name(path), history?).with_model(model);
+    let recorded = CheckInput::of_file(path, history?, &limits).with_model(model);
     on_read(&recorded);
     let (document, orders) = judge_since(&recorded, None, options, limits.started)?;
     Ok(CheckOutput { recorded, document, orders })
@@ -436,6 +439,7 @@ fn judge_workload(
         });
     };
 
+    readings::review(&mut check, recorded, options);
     model::review(&mut check, recorded, options);
     // `--prove` plants violations in a valid history, to see whether the check finds them.
     let planted = (options.prove && check.verdict() == Verdict::Valid).then(|| {

@@ -3,13 +3,13 @@
 //! A second pass reads only the operations that prove a violation. Files that the fast reader does not support are left
 //! to the general reader, which gives the same verdict.
 
-use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
+use super::{input, readings};
 use crate::verdicts::checks::coverage::files;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument};
-use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
+use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, Verdict, VerdictDocument};
+use history::{ForeignOptions, Format, Guess, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -18,6 +18,9 @@ use workloads::{StreamedTransactions, Workload};
 
 /// The minimum file size for the fast reader, in bytes.
 const SMALLEST_BYTES: u64 = 1 << 20;
+
+/// How many lines are searched for fields that the fast reader must not ignore.
+const SAMPLED_LINES: usize = 2000;
 
 /// Judges the history at `path`. Returns `None` if the general reader must read the file.
 pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
@@ -40,6 +43,10 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let workload = options.workload.as_deref().or(header.map(|header| &*header.workload));
     let consistency =
         options.consistency.as_deref().or(header.and_then(|header| header.consistency.as_deref()));
+    let guesses = first_guesses(format, &input.beginning);
+    if guesses.iter().any(|guess| readings::can_accuse(guess, usize::MAX)) {
+        return None;
+    }
     let Some(transactions) =
         StreamedTransactions::read(input.whole(), format, workload, consistency)
     else {
@@ -70,6 +77,10 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
         verdicts::checks::workload::isolation(workload, &facts, judged.isolation, &|| {
             stop_reason(options)
         });
+    // Only the general reader can try other readings.
+    if check.verdict() == Verdict::Invalid && !guesses.is_empty() {
+        return None;
+    }
     check.warnings.extend(judged.warnings);
     // Do not advise a weaker isolation level if writes may be lost, because that level would hide the loss.
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {
@@ -106,6 +117,17 @@ fn document(
         },
         ..VerdictDocument::of(&input::name(path), [check].into_iter().chain(coverage).collect())
     }
+}
+
+/// Returns what the general reader has to guess about the first lines of Jepsen's EDN.
+fn first_guesses(format: Format, beginning: &[u8]) -> Vec<Guess> {
+    if format != Format::Edn {
+        return Vec::new();
+    }
+    let lines = beginning.split_inclusive(|byte| *byte == b'\n').take(SAMPLED_LINES);
+    let sample = &beginning[..lines.map(<[u8]>::len).sum()];
+    let history = read_foreign(sample, &ForeignOptions::new(format));
+    history.map(|history| history.guesses).unwrap_or_default()
 }
 
 /// Returns the first line of an EDN export as a history, which has the settings of the export.

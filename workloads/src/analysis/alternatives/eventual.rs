@@ -7,7 +7,7 @@
 //!
 //! - If it does, the marked reads are the last ones, and each must show everything that was
 //!   acknowledged before it began.
-//! - If it does not, a read is last if no other read began after it ended. If changes were still
+//! - If it does not, a read is last if no other read, answered or not, began after it ended. If changes were still
 //!   being acknowledged when such a read began, it need only show those acknowledged at least
 //!   [`QUIET_PERIOD`] earlier. Maelstrom waits equally long.
 //!
@@ -76,10 +76,10 @@ struct LastReads {
 }
 
 impl LastReads {
-    fn of<'a>(
-        reads: impl Iterator<Item = &'a Operation>,
-        changes: impl Iterator<Item = &'a Operation>,
-    ) -> Self {
+    fn of(history: &History) -> Self {
+        let reads = history.operations.iter().filter(|operation| operation.f == "read");
+        let is_change = |operation: &&Operation| matches!(operation.f.as_str(), "add" | "remove");
+        let changes = history.operations.iter().filter(is_change);
         let settled = changes.filter_map(answer_and_end).map(|(_, end)| end).max();
         let mut last = Self { marked: false, start: 0, settled: settled.unwrap_or_default() };
         for read in reads {
@@ -113,6 +113,7 @@ struct SetOperations<'a> {
     /// The adds and removes of each element, excluding failed ones.
     changes: HashMap<Datum, Vec<&'a Operation>>,
     reads: Vec<(&'a Operation, ReadResult)>,
+    last: LastReads,
 }
 
 /// The answer of a read.
@@ -127,7 +128,8 @@ impl<'a> SetOperations<'a> {
     /// Sorts the operations into changes and reads. Returns `None` if one of them does not fit a set.
     fn of(history: &'a History) -> Option<Self> {
         let held = initial_elements(history).into_iter().collect();
-        let mut set = Self { held, changes: HashMap::new(), reads: Vec::new() };
+        let mut set =
+            Self { held, changes: HashMap::new(), reads: Vec::new(), last: LastReads::of(history) };
 
         for operation in history.operations.iter().filter(|operation| !failed(operation)) {
             let element = || datum(&operation.input, "").ok();
@@ -172,12 +174,7 @@ impl<'a> SetOperations<'a> {
             }
         }
 
-        let whole_reads =
-            self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
-        let last = LastReads::of(
-            whole_reads.map(|(read, _)| *read),
-            self.changes.values().flatten().copied(),
-        );
+        let last = self.last;
 
         self.reads.iter().all(|(read, shown)| match shown {
             // On timeout, treat the history as valid to avoid a false alarm.
@@ -226,7 +223,7 @@ impl<'a> SetOperations<'a> {
 /// show. Returns `None` if an operation does not fit a counter.
 fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> {
     let CounterOperations { adds, mut reads } = CounterOperations::of(history)?;
-    let last = LastReads::of(reads.iter().map(|(read, _)| *read), adds.iter().map(|(add, _)| *add));
+    let last = LastReads::of(history);
     // The sums of all subsets of the adds begun so far. `None` once there are too many, or time is up.
     let mut stale_sums = Some(PossibleSums::of(0, &[], stop).ok()?);
     let mut later_adds = adds.iter().peekable();

@@ -151,6 +151,8 @@ impl<'a> StepReader<'a> {
 
     /// Records a poll step, and advances the consumer's position in each log that returned messages.
     fn poll(&mut self, by: &'a Operation, result: Option<&'a Value>) {
+        // A step that only repeats `[:poll]` has no answer, and not an empty one.
+        let result = result.filter(|step| step[0] != "poll" || step.get(1).is_some());
         let Some(logs) = result.and_then(|result| polled(result, by)) else {
             if result.is_some() {
                 self.history.impossible.record(by, "lacks a step [:poll {log [[offset message]]}]");

@@ -362,17 +362,12 @@ fn doubted(workload: &dyn Workload, doubt: Doubt) -> Check {
     check
 }
 
-/// Adds a doubt to a pass if the history cannot reveal a bug, or if its last line was not judged.
+/// Adds a doubt to a pass if the history cannot reveal a bug.
 fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
     if check.verdict() != Verdict::Valid {
         return check;
     }
-    if facts.history.left_out {
-        let text = format!("{}, but the last line was not judged", check.message);
-        check.add_doubt(Doubt::suspicious(text, "if that line is complete, end it with a newline"));
-    } else if let Some(nothing) =
-        workloads::why_nothing_observed(&workload.properties(), facts.history)
-    {
+    if let Some(nothing) = workloads::why_nothing_observed(&workload.properties(), facts.history) {
         check.add_doubt(Doubt::untested(Subject::Work, nothing, NO_ANSWERS));
     }
     check

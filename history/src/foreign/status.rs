@@ -1,12 +1,12 @@
-//! What the words of a record say about its outcome.
+//! What the words of a record or an event say about its outcome.
 //!
 //! An operation that wrongly counts as failed makes a correct system look broken. So only a word that says so makes a
 //! failure, and every other error leaves the outcome unknown.
 
-use crate::foreign::MISMATCH;
-use crate::foreign::fields::folded;
-use crate::foreign::scalar::shortened;
-use crate::{key_text, value_text};
+use super::MISMATCH;
+use super::fields::folded;
+use super::scalar::shortened;
+use crate::{Operation, key_text, value_text};
 use serde_json::Value;
 
 /// What a word says about an outcome. If the fields of a record differ, the later variant decides.
@@ -30,14 +30,22 @@ impl Status {
             "info" | "unknown" | "pending" | "indeterminate" | "maybe" | "errmaybe" => {
                 Self::Unknown
             }
-            "ok" | "success" | "succeeded" | "done" | "completed" => Self::Ok,
+            "ok" | "success" | "succeeded" | "done" | "completed" | "committed" => Self::Ok,
             "fail" | "aborted" | "rejected" => Self::Fail,
-            "notfound" | "keynotfound" | "nokey" | "errnokey" | "absent" => Self::NotFound,
+            "notfound" => Self::NotFound,
             MISMATCH => Self::Mismatch,
             "err" | "failed" | "failure" => Self::Error,
             _ if word.starts_with("error") || text.starts_with("ERR ") => Self::Error,
+            _ if text.starts_with("Err") && text[3..].starts_with(char::is_uppercase) => {
+                Self::Error
+            }
             _ => return None,
         })
+    }
+
+    /// Reads the text of an error, which never promises that the operation had no effect.
+    pub(super) fn of_error(text: &str) -> Self {
+        Self::of_word(text).filter(|word| *word != Self::Fail).unwrap_or(Self::Error)
     }
 
     /// Reads the cell of a status. An empty one says nothing.
@@ -59,10 +67,30 @@ impl Status {
 
 /// Returns the text of an error, or `None` if the cell is one of the ways to write that there was none.
 pub(super) fn error_text(cell: &Value) -> Option<String> {
-    let text = (!is_zero(cell)).then(|| key_text(cell))?;
+    let is_success_of_http = matches!(cell.as_u64(), Some(200..300));
+    let text = (!is_zero(cell) && !is_success_of_http).then(|| key_text(cell))?;
     let is_empty =
         matches!(&*folded(&text), "" | "nil" | "null" | "none" | "na" | "nan" | "no" | "false");
     (!is_empty).then_some(text)
+}
+
+/// Returns whether a function finds a value or nothing.
+pub(super) fn is_lookup(f: &str) -> bool {
+    matches!(f, "read" | "dequeue")
+}
+
+/// Returns the value that a read or a dequeue found.
+pub(super) fn observed(operation: &Operation) -> Option<&Value> {
+    operation.answer().filter(|_| is_lookup(&operation.f))
+}
+
+/// Returns the value that an operation stores.
+pub(super) fn written(operation: &Operation) -> Option<&Value> {
+    match operation.f.as_str() {
+        "write" | "enqueue" => Some(&operation.input),
+        "cas" => operation.input.get(1),
+        _ => None,
+    }
 }
 
 /// Returns whether a value is what Go puts into a field that is not used.

@@ -1,0 +1,176 @@
+//! Watches the fields that a reader ignores, and says which meanings their values fit.
+//!
+//! Events and records share this treatment. A meaning that fits is only a [`Guess`]: it decides nothing here.
+
+use super::clock;
+use super::fields::folded;
+use super::scalar::listed;
+use super::status::{Status, error_text, is_zero, observed};
+use crate::{Guess, History, Meaning};
+use serde_json::Value;
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, HashSet};
+
+/// The ignored fields of one event or record.
+pub(super) type Cells = Vec<(SmolStr, Value)>;
+
+/// How many distinct values of a field are remembered.
+const REMEMBERED_VALUES: usize = 10_000;
+
+/// Fields that begin so say where or how fast an operation ran, and have no other meaning.
+const CIRCUMSTANCES: [&str; 4] = ["node", "latency", "duration", "elapsed"];
+
+#[derive(Default)]
+pub(super) struct IgnoredFields {
+    columns: BTreeMap<SmolStr, Column>,
+    requests: usize,
+    successes: usize,
+    untimed_events: usize,
+}
+
+/// What is known about the values of one field.
+#[derive(Default)]
+struct Column {
+    /// The distinct values in requests.
+    distinct: HashSet<Value>,
+    requests: usize,
+    has_repeats: bool,
+    is_in_update: bool,
+    /// Whether a success has a value that no request had, as a time does and an identifier does not.
+    changes: bool,
+    has_data: bool,
+    has_text: bool,
+    /// In how many successes the value would be an error, and in how many it is false.
+    errors: usize,
+    falses: usize,
+    /// The outcomes that the values in successes name.
+    words: Vec<Status>,
+    times: usize,
+    last_time: Option<i128>,
+    has_ties: bool,
+    goes_back: bool,
+}
+
+impl IgnoredFields {
+    fn column(&mut self, name: &SmolStr) -> &mut Column {
+        self.columns.entry(name.clone()).or_default()
+    }
+
+    /// Notes the fields of an invocation or a record.
+    pub(super) fn add_request(&mut self, cells: &Cells, is_update: bool) {
+        self.requests += 1;
+        for (name, value) in cells {
+            let column = self.column(name);
+            if value.is_null() || *value == "" {
+                continue;
+            }
+            column.requests += 1;
+            column.is_in_update |= is_update;
+            if column.distinct.len() < REMEMBERED_VALUES {
+                column.has_repeats |= !column.distinct.insert(value.clone());
+            }
+        }
+    }
+
+    /// Notes the fields of a completion or a record that counts as `ok`.
+    pub(super) fn add_success(&mut self, cells: &Cells) {
+        self.successes += 1;
+        for (name, value) in cells {
+            let column = self.column(name);
+            column.changes |=
+                column.distinct.len() < REMEMBERED_VALUES && !column.distinct.contains(value);
+            column.has_data |= !is_zero(value);
+            column.has_text |= value.is_string() || value.is_object();
+            column.falses += usize::from(*value == false || *value == "false");
+
+            let Some(status) = error_text(value).map(|text| Status::of_error(&text)) else {
+                continue;
+            };
+            column.errors += usize::from(status != Status::Ok);
+            let word = value.as_str().and_then(Status::of_word);
+            if let Some(word) = word.filter(|word| !column.words.contains(word)) {
+                column.words.push(word);
+            }
+        }
+    }
+
+    /// Notes the fields of an event whose time does not order the history.
+    pub(super) fn add_untimed_event(&mut self, cells: &Cells) {
+        for (name, value) in cells {
+            let events = self.untimed_events;
+            let column = self.column(name);
+            if column.times == events
+                && let Ok(time) = clock::parse(value, None)
+            {
+                let time = Some(time.nanos(true));
+                column.has_ties |= time == column.last_time;
+                column.goes_back |= time < column.last_time;
+                column.last_time = time;
+                column.times += 1;
+            }
+        }
+        self.untimed_events += 1;
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.columns.keys().map(SmolStr::as_str).collect()
+    }
+
+    /// Returns a field that tells some requests from others, as an argument would.
+    pub(super) fn find_argument(&self) -> Option<&str> {
+        let is_sparse = |column: &Column| (1..self.requests).contains(&column.requests);
+        let mut columns = self.columns.iter();
+        let found = columns.find(|(_, it)| is_sparse(it) || it.makes_groups(self.requests));
+        found.map(|(name, _)| name.as_str())
+    }
+
+    /// Adds the warning and the guesses to a history. `others` are ignored fields outside of the operations.
+    pub(super) fn report(&self, others: &[String], history: &mut History) {
+        let mut names = self.names();
+        names.extend(others.iter().map(String::as_str));
+        if names.is_empty() {
+            return;
+        }
+        history.warnings.push(format!("these fields are ignored: {}", listed(&names)));
+
+        let lacks_answers = history.operations.iter().filter_map(observed).all(is_zero);
+        for (name, column) in &self.columns {
+            if CIRCUMSTANCES.iter().any(|word| folded(name).starts_with(word)) {
+                continue;
+            }
+            let has_word = |wanted: fn(&Status) -> bool| column.words.iter().any(wanted);
+            let is_status = has_word(|word| *word != Status::Ok)
+                || (1..self.successes).contains(&column.falses);
+            let is_certain =
+                has_word(|word| matches!(word, Status::Fail | Status::NotFound | Status::Mismatch));
+            // Most operations succeed, so a number that is seldom 0 is no error.
+            let most_errors = if column.has_text { self.successes } else { self.successes / 2 + 1 };
+            let is_time = column.times == self.untimed_events && column.changes;
+
+            for (meaning, fits, only_excuses) in [
+                (Meaning::Key, column.is_in_update && column.makes_groups(self.requests), false),
+                (
+                    Meaning::Time,
+                    is_time && (column.goes_back || column.has_ties),
+                    !column.goes_back,
+                ),
+                (Meaning::Status, is_status, !is_certain),
+                (Meaning::Error, (1..most_errors).contains(&column.errors), true),
+                (Meaning::Answer, lacks_answers && column.has_data, false),
+            ] {
+                let guess =
+                    || Guess::IgnoredField { name: name.to_string(), meaning, only_excuses };
+                history.guesses.extend(fits.then(guess));
+            }
+        }
+    }
+}
+
+impl Column {
+    /// Returns whether the field sorts the requests into groups. One that never changes, or never repeats, does not.
+    fn makes_groups(&self, requests: usize) -> bool {
+        let left_out = requests - self.requests;
+        let groups = self.distinct.len() + left_out.min(1);
+        groups > 1 && (self.has_repeats || left_out > 1)
+    }
+}
