@@ -106,10 +106,11 @@ impl<'de> Deserialize<'de> for Process {
 }
 
 /// The type of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// The operation started.
+    #[default]
     Invoke,
     /// The operation happened, with this answer.
     Ok,

@@ -44,10 +44,21 @@ pub fn parse_value(json: &str) -> Result<Value, serde_json::Error> {
 
 /// Turns each whole number into an integer, so that numbers are compared by value. Nothing is rounded.
 pub fn normalize_numbers(value: &mut Value) {
-    convert_numbers(value, |token| {
+    let normalized = |token: &str| {
         let whole = Decimal::of(token).and_then(|decimal| decimal.whole_text());
         number(whole.as_deref().unwrap_or(token))
-    });
+    };
+    match value {
+        Value::Number(double) if double.is_f64() => *value = normalized(&double.to_string()),
+        Value::Array(items) => items.iter_mut().for_each(normalize_numbers),
+        Value::Object(fields) => match fields.get(NUMBER_FIELD) {
+            Some(Value::String(text)) if fields.len() == 1 && is_number(text) => {
+                *value = normalized(text)
+            }
+            _ => fields.values_mut().for_each(normalize_numbers),
+        },
+        _ => {}
+    }
 }
 
 /// Returns a value as compact JSON text. Numbers of any size are printed with all their digits.
@@ -230,21 +241,6 @@ fn may_be_rounded(token: &str) -> bool {
     let is_long =
         token.len() > SAFE_DIGITS && token.parse::<u64>().is_err() && token.parse::<i64>().is_err();
     is_long || token.contains(['e', 'E'])
-}
-
-/// Replaces each number that is not a 64-bit integer by what `convert` makes of its text.
-fn convert_numbers(value: &mut Value, convert: fn(&str) -> Value) {
-    match value {
-        Value::Number(double) if double.is_f64() => *value = convert(&double.to_string()),
-        Value::Array(items) => items.iter_mut().for_each(|item| convert_numbers(item, convert)),
-        Value::Object(fields) => match fields.get(NUMBER_FIELD) {
-            Some(Value::String(text)) if fields.len() == 1 && is_number(text) => {
-                *value = convert(text);
-            }
-            _ => fields.values_mut().for_each(|field| convert_numbers(field, convert)),
-        },
-        _ => {}
-    }
 }
 
 /// Returns the offset after the end of the string that begins at `start`.

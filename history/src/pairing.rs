@@ -104,6 +104,12 @@ enum ClientState {
 /// `has_equal_times`.
 const NEW_CLIENT: ClientState = ClientState::Idle(u64::MAX);
 
+impl Default for Pairing {
+    fn default() -> Self {
+        Self::new(Order::Position)
+    }
+}
+
 impl Pairing {
     pub(crate) fn new(order: Order) -> Self {
         Self {

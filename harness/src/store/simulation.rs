@@ -68,8 +68,8 @@ pub(crate) fn run(
 fn judge(mut history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
     // Without a stated promise, a failure would suggest a weaker one.
     history.header.consistency = Some("linearizable".to_owned());
-    let recorded =
-        CheckInput { notes: Vec::new(), ..CheckInput::of_history("simulate".to_owned(), history) };
+    let mut recorded = CheckInput::of_history("simulate".to_owned(), history);
+    recorded.notes.clear();
     judging::judge(&recorded, options).map(|(document, _)| document)
 }
 

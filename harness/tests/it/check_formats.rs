@@ -48,7 +48,7 @@ fn forms(output: &str) -> [(&'static str, String); 6] {
     ]
 }
 
-fn gzip(content: impl AsRef<[u8]>) -> Vec<u8> {
+pub(crate) fn gzip(content: impl AsRef<[u8]>) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(content.as_ref()).unwrap();
     encoder.finish().unwrap()
@@ -171,7 +171,7 @@ fn another_form_of_a_history_is_named_with_what_to_do() {
 }
 
 #[test]
-fn keys_within_values_are_taken_apart_when_told() {
+fn keys_within_values_are_taken_apart() {
     let place = Place::new();
     // Each value is a pair of a key and a value: 5 is written to key 1, and key 2 is read as empty.
     let text = "{:process 0, :type :invoke, :f :write, :value [1 5]}
@@ -180,7 +180,8 @@ fn keys_within_values_are_taken_apart_when_told() {
 {:process 0, :type :ok, :f :read, :value [2 nil]}
 ";
     place.file("h.edn", text);
-    refused(&place.harness("check h.edn"), "pass --independent");
+    assert_eq!(place.harness("check h.edn").code, 0, "only a pair can be [2 nil]");
+    assert_eq!(place.harness_reading("check -", text.as_bytes()).code, 0, "a pipe is read again");
     let left = place.harness("check h.edn --independent --json");
     assert_eq!(left.code, 0, "{left:?}");
     let document: serde_json::Value = serde_json::from_str(&left.stdout).unwrap();

@@ -11,6 +11,7 @@ mod bad_input;
 mod certificate;
 mod check;
 mod check_formats;
+mod check_readings;
 mod client;
 mod command;
 mod containers;

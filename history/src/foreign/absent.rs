@@ -2,7 +2,7 @@
 //! a word.
 
 use super::ForeignOptions;
-use super::status::{Status, is_lookup, written};
+use super::status::{Status, is_lookup, is_query, written};
 use crate::{Guess, History, Outcome, key_text};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -36,15 +36,26 @@ pub(super) fn read_errors(history: &History) -> Option<Guess> {
     (!errors.is_empty()).then_some(Guess::ReadErrors(errors))
 }
 
-/// Fails if a read that leaves out its answer may have found 0, `""` or false, which Go's `omitempty` leaves out too.
-pub(super) fn refuse_omitted_zeros(history: &History) -> Result<(), String> {
+/// Fails unless a read that leaves out its answer has found nothing. Go's `omitempty` also leaves out 0, `""` and false.
+/// If the read `is_bare`, without even an empty envelope, another operation must show where answers are.
+pub(super) fn check_omission(
+    history: &History,
+    is_bare: bool,
+    options: &ForeignOptions,
+) -> Result<(), String> {
+    let mut queries = history.operations.iter().filter(|it| is_query(&it.f));
+    if is_bare && queries.all(|it| it.answer().is_none_or(Value::is_null)) {
+        let problem =
+            "this operation needs its answer; write null for none, or pass `--field result=NAME`";
+        return Err(problem.to_owned());
+    }
     let mut stored = history.operations.iter().filter_map(written).chain([&history.header.initial]);
     match stored.find(|value| **value == 0 || **value == "" || **value == false) {
-        Some(zero) => Err(format!(
+        Some(zero) if options.absent.is_empty() => Err(format!(
             "this answer has no value, which may mean absent or {zero}; write it out, or pass \
              `--absent '{zero}'` for a key-value store"
         )),
-        None => Ok(()),
+        _ => Ok(()),
     }
 }
 

@@ -14,17 +14,17 @@
 //!   of a marked read becomes `"final"`, as in files of this project.
 //! - **Nemesis.** All events of the nemesis become info, whatever type was recorded.
 
-use super::fields::{Titles, is_named};
+use super::fields::is_named;
 use super::ignored::IgnoredFields;
 use super::raw::{self, Cell, EventFields, RawEvent, RecordedProcess};
 use super::source::Source;
-use super::status::{is_lookup, observed};
+use super::status::is_lookup;
 use super::text::Place;
 use super::{
     ForeignOptions, Format, absent, completions, jepsen, json, log, sessions, times, txt, workload,
 };
 use crate::pairing::{BorrowedEvent, Pairing};
-use crate::{Header, History, HistoryError, Kind, Operation, Order, Outcome, Process};
+use crate::{Header, History, HistoryError, Kind, Operation, Order, Process};
 use serde_json::Value;
 use std::collections::HashMap;
 
@@ -38,9 +38,9 @@ const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acqu
 const UNNAMED: u64 = u64::MAX;
 
 /// The events of a history so far.
-pub(super) struct Events<'a> {
+#[derive(Default)]
+pub(super) struct Events {
     pub(super) format: Format,
-    options: &'a ForeignOptions,
     /// The events that cannot be paired yet, because they may have to be sorted.
     waiting: Vec<RawEvent>,
     has_invocations: bool,
@@ -49,8 +49,8 @@ pub(super) struct Events<'a> {
     /// Whether the times of the events may order them, so that all must wait.
     may_sort: bool,
     ignored: IgnoredFields,
-    /// The line of the first ok read that leaves out its answer.
-    first_omission: Option<u64>,
+    /// The first ok read that leaves out its answer.
+    first_omission: Option<Place>,
     warnings: Vec<String>,
     pairing: Pairing,
     /// How many events are paired, and the index of the last one.
@@ -65,40 +65,20 @@ pub(super) struct Events<'a> {
     needs_new_numbers: bool,
 }
 
-impl<'a> Events<'a> {
-    pub(super) fn new(format: Format, options: &'a ForeignOptions) -> Self {
+impl Events {
+    pub(super) fn new(format: Format, options: &ForeignOptions) -> Self {
         // In these two formats, all events have the same time.
         let has_sessions = matches!(format, Format::Awdit | Format::IsoVista);
-        Self {
-            format,
-            options,
-            waiting: Vec::new(),
-            has_invocations: false,
-            next_session: 0,
-            may_sort: format == Format::Elle
-                || options.is_joined
-                || is_named(&options.fields, "time"),
-            ignored: IgnoredFields::default(),
-            first_omission: None,
-            warnings: Vec::new(),
-            pairing: Pairing::new(if has_sessions { Order::Time } else { Order::Position }),
-            paired: 0,
-            last_index: None,
-            lines: Vec::new(),
-            final_reads: Vec::new(),
-            has_functions: None,
-            needs_new_numbers: false,
-        }
+        let pairing = Pairing::new(if has_sessions { Order::Time } else { Order::Position });
+        let has_times = options.is_joined || is_named(&options.fields, "time");
+        Self { format, may_sort: has_times || format == Format::Elle, pairing, ..Self::default() }
     }
 
     /// Adds the events of a file.
     pub(super) fn read(&mut self, source: &mut Source<'_>) -> Result<(), HistoryError> {
-        let (format, options) = (self.format, self.options);
-        let convert = |fields: &mut EventFields<'_>, names: &mut _, titles: &mut Titles<'_>| {
-            if !fields.adopt_names(titles) {
-                return Ok(None);
-            }
-            fields.event(names, titles)?.normalized(format, options, names).map(Some)
+        let (format, options) = (self.format, source.options);
+        let convert = |fields: &mut EventFields<'_>, names: &mut _| {
+            fields.event(names, &options.fields)?.normalized(format, options, names)
         };
         let mut next_session = self.next_session;
         let mut add = |place: Place, event| self.add(RawEvent { line: place.line, ..event });
@@ -116,23 +96,21 @@ impl<'a> Events<'a> {
             }
             Format::Elle => {
                 let parse = |block: &_, progress: &mut _, names: &mut _| {
-                    let titles = &mut Titles::new(&options.fields);
                     json::parse(block, progress, &options.fields, |object| {
                         let mut fields = EventFields::default();
                         for (name, text) in object.0 {
                             fields.set(&options.fields, &name, Cell::of_json(text)?)?;
                         }
-                        convert(&mut fields, names, titles)
+                        convert(&mut fields, names)
                     })
                 };
                 source.parse(&parse, add)?;
             }
             _ => {
                 let parse = |block: &_, progress: &mut _, names: &mut _| {
-                    let titles = &mut Titles::new(&options.fields);
                     let marks_sets = options.has_model();
                     jepsen::parse(block, progress, &options.fields, marks_sets, |fields| {
-                        convert(fields, names, titles)
+                        convert(fields, names)
                     })
                 };
                 source.parse(&parse, add)?;
@@ -161,9 +139,14 @@ impl<'a> Events<'a> {
     #[inline(always)]
     fn note(&mut self, event: &RawEvent) -> Result<(), HistoryError> {
         let f = event.f.as_deref().unwrap_or_default();
-        if event.omits_value {
-            self.first_omission.get_or_insert(event.line);
+        let place = Place { line: event.line, column: 1 };
+        // Only writers of JSON leave out what is empty.
+        if event.omits_value && self.format != Format::Elle {
+            return Err(
+                place.refuse("an ok read needs the :value it returned (nil if there was none)")
+            );
         }
+        self.first_omission = self.first_omission.or(event.omits_value.then_some(place));
         if event.time.is_none() && event.other_time.is_none() {
             self.ignored.add_untimed_event(&event.ignored);
         }
@@ -212,11 +195,10 @@ impl<'a> Events<'a> {
 
         // A completion need not repeat the key.
         let mut key = event.key;
-        if key.is_none() && kind != Kind::Invoke {
-            key = self
-                .pairing
-                .open_operation(process)
-                .and_then(|open| open.key.as_deref().map(Into::into));
+        if key.is_none()
+            && let Some(open) = self.pairing.open_operation(process)
+        {
+            key = open.key.as_deref().map(Into::into);
         }
         if kind == Kind::Invoke {
             self.final_reads.extend(event.is_final.then_some(self.lines.len()));
@@ -281,14 +263,14 @@ impl<'a> Events<'a> {
     }
 
     /// Sorts the events that still wait, and chooses the order of the history.
-    fn sort(&mut self) -> Result<(), HistoryError> {
+    fn sort(&mut self, is_joined: bool) -> Result<(), HistoryError> {
         let events = &mut self.waiting;
         let has_clients = || events.iter().any(|event| event.process != RecordedProcess::Nemesis);
         let order = if !self.has_invocations && has_clients() {
             completions::add_invocations(events)?;
             self.warnings.push(completions::WARNING.to_owned());
             Order::Time
-        } else if self.options.is_joined {
+        } else if is_joined {
             times::merge(events)?
         } else if self.may_sort {
             times::order(events, &mut self.warnings)
@@ -300,9 +282,13 @@ impl<'a> Events<'a> {
     }
 
     /// Returns the history, and the line of each operation.
-    pub(super) fn finish(mut self, last_line: u64) -> Result<(History, Vec<u64>), HistoryError> {
-        let (format, options) = (self.format, self.options);
-        self.sort()?;
+    pub(super) fn finish(
+        mut self,
+        last_line: u64,
+        options: &ForeignOptions,
+    ) -> Result<(History, Vec<u64>), HistoryError> {
+        let format = self.format;
+        self.sort(options.is_joined)?;
         self.pair_waiting()?;
         if self.paired == 0 {
             let problem = format!("there is no operation in this history of format {format}");
@@ -337,9 +323,8 @@ impl<'a> Events<'a> {
         }
 
         options.set_header(&mut history, name, format == Format::Porcupine);
-        if let Some(line) = self.first_omission {
-            check_omission(&history, format, options)
-                .map_err(|problem| Place { line, column: 1 }.refuse(problem))?;
+        if let Some(place) = self.first_omission {
+            absent::check_omission(&history, true, options).map_err(|why| place.refuse(why))?;
         }
         self.ignored.report(&[], &mut history);
         match format {
@@ -351,19 +336,6 @@ impl<'a> Events<'a> {
         }
         Ok((history, self.lines))
     }
-}
-
-/// Fails unless a read that leaves out its answer has found nothing. Only writers of JSON leave out what is empty.
-fn check_omission(
-    history: &History,
-    format: Format,
-    options: &ForeignOptions,
-) -> Result<(), String> {
-    if format != Format::Elle || history.operations.iter().filter_map(observed).all(Value::is_null)
-    {
-        return Err("an ok read needs the :value it returned (nil if there was none)".to_owned());
-    }
-    if options.absent.is_empty() { absent::refuse_omitted_zeros(history) } else { Ok(()) }
 }
 
 /// Gives a new number to each operation without a process, and to each process that goes on after an info. Returns how
@@ -397,23 +369,12 @@ fn renumber(operations: &mut [Operation]) -> u64 {
 /// value. Some Knossos histories contain these reads, and Knossos treats their answers as unknown
 /// too. Adds a warning to the history.
 fn doubt_null_reads(history: &mut History) {
-    let stores_null = |operation: &Operation| match operation.f.as_str() {
-        "delete" => true,
-        "write" => operation.input.is_null(),
-        _ => false,
-    };
-
-    let can_hold_null =
-        history.header.initial.is_null() || history.operations.iter().any(stores_null);
-    if can_hold_null {
+    let stores_null = |it: &Operation| it.f == "delete" || it.f == "write" && it.input.is_null();
+    if history.header.initial.is_null() || history.operations.iter().any(stores_null) {
         return;
     }
 
-    let is_null_read = |operation: &&Operation| {
-        let null = matches!(&operation.outcome, Outcome::Ok { value: Value::Null, .. });
-        null && operation.f.as_str() == "read"
-    };
-    let count = history.operations.iter().filter(is_null_read).count();
+    let count = workload::answers(&history.operations, "read").filter(|it| it.is_null()).count();
     if count > 0 {
         history.null_reads_are_unknown = true;
         history.warnings.push(format!(

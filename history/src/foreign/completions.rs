@@ -5,6 +5,7 @@
 //! counts. A workload whose promise is about real time cannot be judged from it.
 
 use super::raw::{self, RawEvent, RecordedProcess};
+use super::text::Place;
 use crate::{History, HistoryError, Kind, Nanos, sets};
 use serde_json::Value;
 
@@ -33,11 +34,7 @@ pub(super) fn add_invocations(events: &mut Vec<RawEvent>) -> Result<(), HistoryE
     if !can_be_judged(events) {
         let problem = "the file lists only completions; without the invocations, it does not say \
                        which operations were concurrent, and only transactions, transfers and ids can be judged";
-        return Err(HistoryError::Event {
-            line: events[0].line,
-            column: 1,
-            problem: problem.into(),
-        });
+        return Err(Place { line: events[0].line, column: 1 }.refuse(problem));
     }
 
     // Restore the recorded order: an excerpt may follow a dependency cycle instead.
@@ -46,16 +43,16 @@ pub(super) fn add_invocations(events: &mut Vec<RawEvent>) -> Result<(), HistoryE
     } else if events.iter().all(|event| event.time.is_some()) {
         events.sort_by_key(|event| event.time);
     }
-    for mut event in std::mem::take(events) {
-        event.index = None;
-        event.time = Some(Nanos(0));
-        if event.process != RecordedProcess::Nemesis {
-            let value = argument(&event);
-            events.push(RawEvent { kind: Kind::Invoke, value, error: None, ..event.clone() });
-        }
-        events.push(event);
-    }
+    *events = std::mem::take(events).into_iter().flat_map(with_invocation).collect();
     Ok(())
+}
+
+/// Returns the completion of a client after its invocation, and any other event alone. All have the same time.
+pub(super) fn with_invocation(event: RawEvent) -> impl Iterator<Item = RawEvent> {
+    let event = RawEvent { index: None, time: Some(Nanos(0)), ..event };
+    let value = argument(&event);
+    let invocation = RawEvent { kind: Kind::Invoke, value, error: None, ..event.clone() };
+    (event.process != RecordedProcess::Nemesis).then_some(invocation).into_iter().chain([event])
 }
 
 /// Returns the argument that a completion implies.

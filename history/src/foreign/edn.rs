@@ -92,10 +92,8 @@ impl<'a> Reader<'a> {
     /// Reads the next value.
     pub(super) fn value(&mut self) -> Read<Value> {
         if self.depth == MAX_DEPTH {
-            return Err(SyntaxError::new(
-                self.at,
-                format!("values are nested deeper than {MAX_DEPTH}"),
-            ));
+            let problem = format!("values are nested deeper than {MAX_DEPTH}");
+            return Err(SyntaxError::new(self.at, problem));
         }
 
         self.depth += 1;
@@ -140,12 +138,7 @@ impl<'a> Reader<'a> {
         let open = self.at;
         self.advance();
         self.depth = 1;
-        loop {
-            match self.skip_to_next()? {
-                Some(b'}') => break,
-                None => return Err(self.unclosed(open, b'}')),
-                Some(_) => {}
-            }
+        while self.has_item(open, b'}')? {
             let at = self.at;
             let name = self.cell()?;
             self.skip_to_next()?;
@@ -153,7 +146,6 @@ impl<'a> Reader<'a> {
             let name = name.as_str().unwrap_or_default();
             set(name, value).map_err(|problem| SyntaxError::new(at, problem))?;
         }
-        self.advance();
         self.depth = 0;
         Ok(())
     }
@@ -193,19 +185,22 @@ impl<'a> Reader<'a> {
         &rest[..end]
     }
 
+    /// Returns whether the collection that began at `open` has another item. Otherwise skips its closing bracket.
+    #[inline(always)]
+    fn has_item(&mut self, open: usize, close: u8) -> Read<bool> {
+        let next = self.skip_to_next()?.ok_or_else(|| self.unclosed(open, close))?;
+        self.at += usize::from(next == close);
+        Ok(next != close)
+    }
+
     /// Reads the values from the opening bracket at the current offset up to `close`.
     fn sequence(&mut self, close: u8) -> Read<Vec<Value>> {
         let open = self.at;
         self.advance();
         let mut items = Vec::with_capacity(4);
-        loop {
-            match self.skip_to_next()? {
-                Some(byte) if byte == close => break,
-                None => return Err(self.unclosed(open, close)),
-                Some(_) => items.push(self.cell()?.into_value()),
-            }
+        while self.has_item(open, close)? {
+            items.push(self.cell()?.into_value());
         }
-        self.advance();
         Ok(items)
     }
 
@@ -225,12 +220,7 @@ impl<'a> Reader<'a> {
         let open = self.at;
         self.advance();
         let mut map = Map::new();
-        loop {
-            match self.skip_to_next()? {
-                Some(b'}') => break,
-                None => return Err(self.unclosed(open, b'}')),
-                Some(_) => {}
-            }
+        while self.has_item(open, b'}')? {
             let at = self.at;
             let key = self.key()?;
             let value = self.value()?;
@@ -239,7 +229,6 @@ impl<'a> Reader<'a> {
             }
             map.insert(key, value);
         }
-        self.advance();
         Ok(map)
     }
 

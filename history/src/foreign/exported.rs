@@ -18,11 +18,10 @@
 
 use super::assemble::FINAL;
 use super::edn::Reader;
-use super::fields::Titles;
 use super::raw::{EventFields, RawEvent, RecordedProcess};
 use super::source::Source;
 use super::text::Place;
-use super::{ForeignOptions, Format, jepsen};
+use super::{Format, jepsen};
 use crate::name::NameInterner;
 use crate::pairing::{BorrowedEvent, Pairing};
 use crate::{Event, Header, History, HistoryError, Kind, Order, Process};
@@ -46,20 +45,10 @@ pub(super) fn settings(text: &str, format: Format) -> Option<Map<String, Value>>
 pub(super) fn read(
     source: &mut Source<'_>,
     mut settings: Map<String, Value>,
-    options: &ForeignOptions,
 ) -> Result<(History, Vec<u64>), HistoryError> {
     let mut is_set = |name: &str| settings.remove(name) == Some(Value::Bool(true));
     let order = if is_set("by-time") { Order::Time } else { Order::Position };
     let has_pairs = is_set("independent");
-    let nil_reads_unknown = is_set("nil-reads-unknown");
-    let workload_assumed = is_set("workload-assumed");
-    let initial_assumed = is_set("initial-assumed");
-    let left_out = is_set("cut");
-    let has_only_completions = is_set("completions-only");
-
-    // With the flags removed, the remaining settings are the header.
-    let header: Header = serde_json::from_value(settings.into())
-        .map_err(|error| Place::START.refuse(format!("in :harness, {error}")))?;
 
     let parse = |block: &_, progress: &mut _, names: &mut _| {
         jepsen::parse(block, progress, &[], false, |fields| match fields.take_rare("initial?") {
@@ -70,7 +59,8 @@ pub(super) fn read(
     let mut pairing = Pairing::new(order);
     let mut position = 0;
     let mut lines = Vec::new();
-    source.parse(&parse, |Place { line, .. }, mut event| {
+    source.parse(&parse, |Place { line, .. }, event| {
+        let Some(mut event) = event else { return Ok(()) };
         lines.extend((event.kind == Kind::Invoke).then_some(line));
         let paired = pairing.push(position, BorrowedEvent::of(&mut event));
         position += 1;
@@ -81,18 +71,19 @@ pub(super) fn read(
         })
     })?;
 
-    // The writes of initial values are no marks.
-    source.remarks.marks = 0;
-
-    let mut history = History::paired(header, order, pairing);
-    history.workload_assumed = workload_assumed;
-    history.initial_assumed = initial_assumed;
-    history.null_reads_are_unknown = nil_reads_unknown;
-    history.left_out = left_out;
-    if has_only_completions {
+    let mut history = History::paired(Header::new(""), order, pairing);
+    history.workload_assumed = is_set("workload-assumed");
+    history.initial_assumed = is_set("initial-assumed");
+    history.null_reads_are_unknown = is_set("nil-reads-unknown");
+    history.left_out = is_set("cut");
+    if is_set("completions-only") {
         history.warnings.push(super::completions::WARNING.to_owned());
     }
-    options.override_header(&mut history);
+
+    // With the flags removed, the remaining settings are the header.
+    history.header = serde_json::from_value(settings.into())
+        .map_err(|error| Place::START.refuse(format!("in :harness, {error}")))?;
+    source.options.override_header(&mut history);
     Ok((history, lines))
 }
 
@@ -100,10 +91,8 @@ pub(super) fn read(
 /// transaction, which is null if the step has no mark.
 fn restore_marks(transaction: &mut Value, marks: &Value) {
     let (Value::Array(steps), Value::Array(marks)) = (transaction, marks) else { return };
-    for (step, mark) in steps.iter_mut().zip(marks) {
-        if let Some(result) = step.get_mut(2)
-            && !mark.is_null()
-        {
+    for (step, mark) in steps.iter_mut().zip(marks).filter(|(_, mark)| !mark.is_null()) {
+        if let Some(result) = step.get_mut(2) {
             result.clone_from(mark);
         }
     }
@@ -119,7 +108,7 @@ fn event(
     let node = fields.take_rare("node").and_then(|name| name.as_str()?.parse().ok());
     let marks = fields.take_rare("marks").unwrap_or_default();
     let RawEvent { index, time, process, kind, f, key, mut value, error, is_final, .. } =
-        fields.event(names, &mut Titles::new(&[]))?;
+        fields.event(names, &[])?;
     let [f, mut key, error] =
         [f.as_deref(), key.as_deref(), error.as_deref()].map(|it| it.map(str::to_owned));
     crate::normalize_numbers(&mut value);

@@ -16,9 +16,10 @@ use std::str::FromStr;
 pub(super) const SEARCHED_MARKS: usize = 1000;
 
 /// The format of a history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Format {
     /// The native format: JSON Lines with a header.
+    #[default]
     Jsonl,
     /// Jepsen's `history.edn`, also as a single vector or list.
     Edn,
@@ -123,14 +124,18 @@ fn of_json(text: &str, fields: &[FieldName]) -> Option<Format> {
     of_object(&json::first_object(text, fields)?, fields)
 }
 
-/// Returns whether these are the names of a line that only marks a phase: no client, no function and no value.
-pub(super) fn is_mark<'a>(mut names: impl Iterator<Item = &'a str>, fields: &[FieldName]) -> bool {
-    use Field::{Client, End, Function, Input, Key, Output, Value};
-    !names.any(|name| {
-        let field = Title::parse(fields, name).map(|title| title.field);
-        name == "history"
-            || matches!(field, Some(Client | Function | Key | Input | Value | Output | End))
-    })
+/// Returns whether an object only marks a phase of the test: nothing names a client, a function or an outcome.
+pub(super) fn is_mark(object: &Value, fields: &[FieldName]) -> bool {
+    use Field::{Client, End, Function, Input, Key};
+    let is_of_operation = |(name, value): (&String, &Value)| match event_name(fields, name) {
+        "history" => true,
+        "type" => matches!(value.as_str(), Some("invoke" | "ok" | "fail")),
+        "value" => raw::has_micro_operations(value),
+        _ => Title::parse(fields, name).is_some_and(|title| {
+            matches!(title.field, Client | Function | Key | Input | End) && !value.is_null()
+        }),
+    };
+    object.as_object().is_some_and(|object| !object.iter().any(is_of_operation))
 }
 
 /// Tells whether a JSON object is a record, an event of elle-cli, or neither.
@@ -157,14 +162,10 @@ fn edn(text: &str, fields: &[FieldName]) -> Option<Format> {
     let mut reader = Reader::new(text, 0);
     if matches!(reader.skip_to_next().ok()??, b'[' | b'(') {
         reader.advance();
-        reader.skip_to_next().ok()?;
     }
-    let maps = std::iter::from_fn(|| {
-        reader.skip_to_next().ok()?;
-        reader.value().ok()?.as_object().cloned()
-    });
     let first =
-        maps.take(SEARCHED_MARKS).find(|map| !is_mark(map.keys().map(String::as_str), fields))?;
+        (0..SEARCHED_MARKS).map_while(|_| reader.value().ok()).find(|it| !is_mark(it, fields))?;
+    let first = first.as_object()?;
     let mut kinds = first.iter().filter(|(name, _)| event_name(fields, name) == "type");
     kinds.find(|(_, kind)| kind.as_str().is_some_and(|word| raw::kind(word).is_ok()))?;
 

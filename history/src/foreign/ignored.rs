@@ -43,24 +43,20 @@ struct Column {
     /// In how many successes the value would be an error, and in how many it is false.
     errors: usize,
     falses: usize,
-    /// The outcomes that the values in successes name.
-    words: Vec<Status>,
+    /// Whether a success has a word for another outcome, and whether that outcome is known, as `aborted` is.
+    has_bad_word: bool,
+    has_certain_word: bool,
     times: usize,
     last_time: Option<i128>,
-    has_ties: bool,
     goes_back: bool,
 }
 
 impl IgnoredFields {
-    fn column(&mut self, name: &SmolStr) -> &mut Column {
-        self.columns.entry(name.clone()).or_default()
-    }
-
     /// Notes the fields of an invocation or a record.
     pub(super) fn add_request(&mut self, cells: &Cells, is_update: bool) {
         self.requests += 1;
         for (name, value) in cells {
-            let column = self.column(name);
+            let column = self.columns.entry(name.clone()).or_default();
             if value.is_null() || *value == "" {
                 continue;
             }
@@ -76,34 +72,28 @@ impl IgnoredFields {
     pub(super) fn add_success(&mut self, cells: &Cells) {
         self.successes += 1;
         for (name, value) in cells {
-            let column = self.column(name);
+            let column = self.columns.entry(name.clone()).or_default();
             column.changes |=
                 column.distinct.len() < REMEMBERED_VALUES && !column.distinct.contains(value);
             column.has_data |= !is_zero(value);
             column.has_text |= value.is_string() || value.is_object();
             column.falses += usize::from(*value == false || *value == "false");
 
-            let Some(status) = error_text(value).map(|text| Status::of_error(&text)) else {
-                continue;
-            };
-            column.errors += usize::from(status != Status::Ok);
             let word = value.as_str().and_then(Status::of_word);
-            if let Some(word) = word.filter(|word| !column.words.contains(word)) {
-                column.words.push(word);
-            }
+            column.errors += usize::from(word != Some(Status::Ok) && error_text(value).is_some());
+            column.has_bad_word |= word > Some(Status::Ok);
+            column.has_certain_word |= word > Some(Status::Error) && word < Some(Status::Unknown);
         }
     }
 
     /// Notes the fields of an event whose time does not order the history.
     pub(super) fn add_untimed_event(&mut self, cells: &Cells) {
         for (name, value) in cells {
-            let events = self.untimed_events;
-            let column = self.column(name);
-            if column.times == events
+            let column = self.columns.entry(name.clone()).or_default();
+            if column.times == self.untimed_events
                 && let Ok(time) = clock::parse(value, None)
             {
                 let time = Some(time.nanos(true));
-                column.has_ties |= time == column.last_time;
                 column.goes_back |= time < column.last_time;
                 column.last_time = time;
                 column.times += 1;
@@ -138,23 +128,15 @@ impl IgnoredFields {
             if CIRCUMSTANCES.iter().any(|word| folded(name).starts_with(word)) {
                 continue;
             }
-            let has_word = |wanted: fn(&Status) -> bool| column.words.iter().any(wanted);
-            let is_status = has_word(|word| *word != Status::Ok)
-                || (1..self.successes).contains(&column.falses);
-            let is_certain =
-                has_word(|word| matches!(word, Status::Fail | Status::NotFound | Status::Mismatch));
+            let is_status = column.has_bad_word || (1..self.successes).contains(&column.falses);
             // Most operations succeed, so a number that is seldom 0 is no error.
             let most_errors = if column.has_text { self.successes } else { self.successes / 2 + 1 };
             let is_time = column.times == self.untimed_events && column.changes;
 
             for (meaning, fits, only_excuses) in [
                 (Meaning::Key, column.is_in_update && column.makes_groups(self.requests), false),
-                (
-                    Meaning::Time,
-                    is_time && (column.goes_back || column.has_ties),
-                    !column.goes_back,
-                ),
-                (Meaning::Status, is_status, !is_certain),
+                (Meaning::Time, is_time && column.goes_back, false),
+                (Meaning::Status, is_status, !column.has_certain_word),
                 (Meaning::Error, (1..most_errors).contains(&column.errors), true),
                 (Meaning::Answer, lacks_answers && column.has_data, false),
             ] {

@@ -5,6 +5,7 @@
 
 use super::edn::Reader;
 use super::fields::FieldName;
+use super::format::is_mark;
 use super::raw::EventFields;
 use super::source::{Block, Progress};
 use super::text::SyntaxError;
@@ -27,7 +28,7 @@ pub(super) fn parse<'a, T>(
     progress: &mut Progress<Position, T>,
     fields: &[FieldName],
     marks_sets: bool,
-    mut convert: impl FnMut(&mut EventFields<'a>) -> Result<Option<T>, String>,
+    mut convert: impl FnMut(&mut EventFields<'a>) -> Result<T, String>,
 ) -> Result<(), SyntaxError> {
     let mut reader = Reader::new(&block.text, 0);
     reader.marks_sets = marks_sets;
@@ -54,7 +55,10 @@ pub(super) fn parse<'a, T>(
             (position, _) => {
                 let mut event = EventFields::default();
                 reader.operation(|name, cell| event.set(fields, name, cell))?;
-                let item = convert(&mut event).map_err(|problem| SyntaxError::new(at, problem))?;
+                let item = match convert(&mut event) {
+                    Err(_) if is_mark(&Reader::new(&block.text, at).value()?, fields) => None,
+                    item => Some(item.map_err(|problem| SyntaxError::new(at, problem))?),
+                };
                 progress.items.push((at, item));
                 if position == Position::Start { Position::Bare } else { position }
             }

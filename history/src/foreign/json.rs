@@ -33,22 +33,16 @@ pub(super) struct Position {
 
 impl Position {
     /// Notes the other fields of an object around an array. Fails if one says something about all its operations.
-    fn skip(
-        &mut self,
-        names: Vec<String>,
-        fields: &[FieldName],
-        at: usize,
-    ) -> Result<(), SyntaxError> {
+    fn skip(&mut self, names: Vec<String>, fields: &[FieldName]) -> Result<(), String> {
         for name in names {
             let field = Title::parse(fields, &name).map(|title| title.field);
             if matches!(field, Some(Field::Client | Field::Function | Field::Key))
                 || folded(&name).starts_with("initial")
             {
-                let problem = format!(
+                return Err(format!(
                     "`{name}` beside an array of operations is not read; give it to each operation, \
                      or pass --initial for an initial value, and then pass `--field ignore={name}`"
-                );
-                return Err(SyntaxError::new(at, problem));
+                ));
             }
             self.skipped.insert(name);
         }
@@ -76,7 +70,7 @@ pub(super) fn parse<'a, T>(
     block: &'a Block,
     progress: &mut Progress<Position, T>,
     fields: &[FieldName],
-    mut convert: impl FnMut(Object<'a>) -> Result<Option<T>, String>,
+    mut convert: impl FnMut(Object<'a>) -> Result<T, String>,
 ) -> Result<(), SyntaxError> {
     let text = &*block.text;
     let Progress { at, state, items } = progress;
@@ -94,7 +88,7 @@ pub(super) fn parse<'a, T>(
             (Next::Anything, b'{') => match find_array(text, *at, fields)? {
                 (array, Some(skipped)) => {
                     state.is_enclosed = true;
-                    state.skip(skipped, fields, *at)?;
+                    state.skip(skipped, fields).map_err(|why| SyntaxError::new(*at, why))?;
                     (array + 1, Next::FirstItem)
                 }
                 (_, None) => (*at, Next::Operation),
@@ -114,12 +108,16 @@ pub(super) fn parse<'a, T>(
                     return Err(SyntaxError::new(end, problem));
                 }
                 state.is_enclosed = false;
-                state.skip(skipped, fields, *at)?;
+                state.skip(skipped, fields).map_err(|why| SyntaxError::new(*at, why))?;
                 (end + 1, Next::Anything)
             }
             (next, b'{') => {
                 let (object, end) = next_value(text, *at)?;
-                items.push((*at, convert(object).map_err(|why| SyntaxError::new(*at, why))?));
+                let item = match convert(object) {
+                    Err(_) if is_mark(&next_value(text, *at)?.0, fields) => None,
+                    item => Some(item.map_err(|why| SyntaxError::new(*at, why))?),
+                };
+                items.push((*at, item));
                 (end, if next == Next::Operation { next } else { Next::Comma })
             }
             _ => {
@@ -145,13 +143,12 @@ pub(super) fn first_object<'a>(text: &'a str, fields: &[FieldName]) -> Option<Ob
 /// Returns the first of the objects at the start of a text that is no mark.
 fn first_operation<'a>(mut text: &'a str, fields: &[FieldName]) -> Option<Object<'a>> {
     for _ in 0..SEARCHED_MARKS {
-        let (object, end) = next_value::<Object<'a>>(text, 0).ok()?;
-        if !is_mark(object.0.iter().map(|(name, _)| &**name), fields) {
-            return Some(object);
-        }
+        let Some((_, end)) = next_value(text, 0).ok().filter(|(it, _)| is_mark(it, fields)) else {
+            break;
+        };
         text = text[end..].trim_start().trim_start_matches(',');
     }
-    None
+    next_value(text, 0).ok().map(|(object, _)| object)
 }
 
 /// Looks into the object at `at`. If a field is an array of operations, returns its offset and the fields before it.
@@ -229,14 +226,9 @@ pub(super) fn plain_string(json: &str) -> Option<&str> {
 /// Converts the text of a value.
 #[inline]
 pub(super) fn value(json: &str) -> Result<Value, String> {
-    match json.parse::<i64>() {
-        Ok(number) => Ok(number.into()),
-        Err(_) if json == "null" => Ok(Value::Null),
-        Err(_) => any_value(json),
+    if let Ok(number) = json.parse::<i64>() {
+        return Ok(number.into());
     }
-}
-
-fn any_value(json: &str) -> Result<Value, String> {
     let value = parse_value(json).map_err(|error| describe(&error))?;
     refuse_duplicates(json)?;
     Ok(value)

@@ -14,7 +14,7 @@
 //! These logs also record a timed-out read as `:fail`. It stays a `:fail`, because failed and
 //! unanswered reads are equally uninformative.
 
-use super::raw::{RawEvent, RecordedProcess, kind};
+use super::raw::{RawEvent, RecordedProcess};
 use super::source::{Block, Progress};
 use super::text::{SyntaxError, lines};
 use super::{ForeignOptions, Format, MISMATCH, txt};
@@ -45,11 +45,10 @@ pub(super) fn parse(
             (false, _) => event,
             (true, true) => event.map(with_derived_error),
             // A failed compare-and-set that has lost its error would look like a mismatch.
-            (true, false) => Err(SyntaxError::cut(line.at, "the line may be cut")),
+            (true, false) => Err(line.refuse("the line may be cut")),
         };
-        progress
-            .items
-            .push((line.at, Some(txt::finish(event, &line, Format::Log, options, names)?)));
+        let event = txt::finish(event, &line, Format::Log, options, names)?;
+        progress.items.push((line.at, Some(event)));
     }
     progress.at = text.len();
     Ok(())
@@ -57,9 +56,7 @@ pub(super) fn parse(
 
 /// Returns whether the first words of this line look like an operation.
 pub(super) fn looks_like(line: &str) -> bool {
-    let second =
-        operation(line).and_then(|operation_text| operation_text.split_whitespace().nth(1));
-    second.and_then(|word| word.strip_prefix(':')).is_some_and(|name| kind(name).is_ok())
+    operation(line).is_some_and(|text| txt::is_type(txt::first_words::<2>(text)[1]))
 }
 
 /// Returns the part of this line that describes an operation, or `None` if there is none. That part

@@ -73,14 +73,14 @@ const MISMATCH: &str = "mismatch";
 pub struct ForeignReader<'a> {
     options: &'a ForeignOptions,
     /// `None` before the first file.
-    collected: Option<Collected<'a>>,
+    collected: Option<Collected>,
     next_line: u64,
     remarks: Remarks,
 }
 
-enum Collected<'a> {
-    Events(Box<Events<'a>>),
-    Records(Box<Records<'a>>),
+enum Collected {
+    Events(Box<Events>),
+    Records(Box<Records>),
     Export(Box<History>, Vec<u64>),
 }
 
@@ -120,18 +120,18 @@ impl<'a> ForeignReader<'a> {
         let source = &mut Source {
             input: &mut marked.unwrap_or(&beginning).chain(input),
             decoder: BlockDecoder::new(format == Format::Csv && marked.is_none()),
-            threads: options.threads,
+            options,
             place,
             remarks: &mut self.remarks,
         };
         let has_records = matches!(format, Format::Csv | Format::Records);
         if let Some(settings) = settings {
-            let (history, lines) = exported::read(source, settings, options)?;
+            let (history, lines) = exported::read(source, settings)?;
             self.collected = Some(Collected::Export(Box::new(history), lines));
             return Ok(());
         }
         let collected = self.collected.get_or_insert_with(|| match has_records {
-            true => Collected::Records(Box::new(Records::new(options))),
+            true => Collected::Records(Box::default()),
             false => Collected::Events(Box::new(Events::new(format, options))),
         });
         match collected {
@@ -154,8 +154,10 @@ impl<'a> ForeignReader<'a> {
         let seeks_errors = !is_export && !self.options.absent.contains(&Value::Null);
         let (mut history, lines) = match self.collected {
             None => return Err(HistoryError::Empty),
-            Some(Collected::Events(events)) => events.finish(self.next_line - 1)?,
-            Some(Collected::Records(records)) => records.finish(self.next_line - 1)?,
+            Some(Collected::Events(events)) => events.finish(self.next_line - 1, self.options)?,
+            Some(Collected::Records(records)) => {
+                records.finish(self.next_line - 1, self.options)?
+            }
             Some(Collected::Export(history, lines)) => (*history, lines),
         };
         add_remarks(self.remarks, &mut history, &lines);
@@ -184,14 +186,12 @@ impl<'a> ForeignReader<'a> {
 fn add_remarks(remarks: Remarks, history: &mut History, lines: &[u64]) {
     let Remarks { marks, open_lines, cut_line } = remarks;
     if marks > 0 {
-        history.warnings.push(format!(
-            "{marks} of the lines have no client and no function, and count as marks"
-        ));
+        let why = "have no client and no function, and count as marks";
+        history.warnings.push(format!("{marks} of the lines {why}"));
     }
     if let Some(error) = cut_line {
-        history.warnings.push(format!(
-            "the last line has no newline: it may have been cut, and is left out ({error})"
-        ));
+        let why = "the last line has no newline: it may have been cut, and is left out";
+        history.warnings.push(format!("{why} ({error})"));
         history.left_out = true;
         // Where the lines give the order, nothing can depend on the last one.
         history.guesses.extend((history.order == Order::Time).then_some(Guess::LostOperation));

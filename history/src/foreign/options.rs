@@ -5,7 +5,7 @@ use crate::{Header, History};
 use serde_json::Value;
 
 /// Options for reading a history that another tool recorded.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ForeignOptions {
     /// The format of the history. [`Format::detect`] can find it.
     pub format: Format,
@@ -27,7 +27,7 @@ pub struct ForeignOptions {
     pub needs_final_reads: bool,
     /// Whether the promise is about the order within each client, so that this order must be known.
     pub needs_sessions: bool,
-    /// How many threads may parse.
+    /// How many threads may parse. 0 counts as 1.
     pub threads: usize,
 }
 
@@ -35,18 +35,7 @@ impl ForeignOptions {
     /// Creates options for a format. Everything else is inferred from the history.
     #[must_use]
     pub fn new(format: Format) -> Self {
-        Self {
-            format,
-            workload: None,
-            independent: false,
-            initial: None,
-            fields: Vec::new(),
-            absent: Vec::new(),
-            is_joined: false,
-            needs_final_reads: false,
-            needs_sessions: false,
-            threads: 1,
-        }
+        Self { format, ..Self::default() }
     }
 
     /// Returns whether a user's model will judge the history.

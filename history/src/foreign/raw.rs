@@ -1,32 +1,36 @@
 //! An event as another tool recorded it, before it is converted to an [`Event`](crate::Event).
 //!
 //! The formats differ in notation, but all have the same fields: a process, a type, a function and
-//! a value. Where one is missing, a field with another usual name stands in, as in a record. The rest is ignored.
-//! A line without a process and a function only marks a phase. Any other event that lacks a required field is refused.
+//! a value. As in a record, `client`, `op` and `result` can stand in for them. Other fields are ignored. An event that
+//! lacks a required field is refused, because the reader would have to guess the missing process or answer.
 
-use super::fields::{self, Field, FieldName, Title, Titles, is_named, join_key};
+use super::fields::{self, Field, FieldName, Title, event_name, is_named, join_key};
 use super::ignored::Cells;
 use super::scalar::shortened;
-use super::status::{Status, error_text, is_lookup};
+use super::status::{Status, error_text, is_lookup, is_zero};
 use super::{ForeignOptions, Format, MISMATCH, json};
 use crate::name::{NameInterner, with_key_text};
 use crate::{Kind, Name, Nanos, normalize_numbers, sets};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
+/// The names of a field beside `value` that holds the answer.
+const ANSWERS: [&str; 3] = ["result", "output", "swapped"];
+
 /// The process of a recorded event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RecordedProcess {
     /// A client process, with the number under which it was recorded.
     Client(u64),
     /// A process with a name instead of a number.
     Nemesis,
     /// An operation without a process. Its completion directly follows its invocation.
+    #[default]
     Unnamed,
 }
 
 /// One event as it was recorded.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RawEvent {
     /// The line of the event, counted from 1.
     pub(super) line: u64,
@@ -101,8 +105,11 @@ pub(super) struct EventFields<'a> {
     key: Option<Cell<'a>>,
     value: Option<Cell<'a>>,
     error: Option<Cell<'a>>,
-    /// The fields that do not have one of Jepsen's usual names.
-    rare: Vec<(SmolStr, Cell<'a>)>,
+    /// The fields that the caller names as the outcome, and as parts of the key.
+    status: Option<Cell<'a>>,
+    key_parts: Cells,
+    /// The fields that only some files have.
+    rare: Cells,
 }
 
 impl<'a> EventFields<'a> {
@@ -113,18 +120,24 @@ impl<'a> EventFields<'a> {
         name: &str,
         cell: Cell<'a>,
     ) -> Result<(), String> {
-        let meaning = fields::meaning(fields, name);
-        let slot = match meaning.unwrap_or(name) {
+        let is_named = fields::meaning(fields, name).is_some();
+        let slot = match event_name(fields, name) {
             "index" => &mut self.index,
             "time" => &mut self.time,
             "process" => &mut self.process,
+            "type" if is_named => &mut self.status,
             "type" => &mut self.kind,
             "f" => &mut self.f,
-            "key" if meaning.is_none() => &mut self.key,
+            "key" if !is_named => &mut self.key,
             "value" => &mut self.value,
-            "error" if meaning.is_none() => &mut self.error,
-            _ => {
-                self.rare.push((name.into(), cell));
+            "error" => &mut self.error,
+            "ignore" => return Ok(()),
+            "key" => {
+                self.key_parts.push((name.into(), cell.into_value()));
+                return Ok(());
+            }
+            other => {
+                self.rare.push((other.into(), cell.into_value()));
                 return Ok(());
             }
         };
@@ -137,96 +150,7 @@ impl<'a> EventFields<'a> {
     #[inline]
     pub(super) fn take_rare(&mut self, name: &str) -> Option<Value> {
         let position = self.rare.iter().position(|(found, _)| found == name)?;
-        Some(self.rare.swap_remove(position).1.into_value())
-    }
-
-    /// Takes a rare field with this meaning: one that the caller names, or else one with a usual name if `may_be_usual`.
-    #[inline]
-    fn take(
-        &mut self,
-        titles: &mut Titles<'_>,
-        field: Field,
-        may_be_usual: bool,
-    ) -> Option<(SmolStr, Cell<'a>)> {
-        let fields = titles.fields;
-        let mut find = |is_named| {
-            self.rare.iter().position(|(name, _)| {
-                titles.field(name) == Some(field)
-                    && fields::meaning(fields, name).is_some() == is_named
-            })
-        };
-        let position = find(true).or_else(|| find(false).filter(|_| may_be_usual))?;
-        Some(self.rare.remove(position))
-    }
-
-    /// Lets fields with other names stand in for those of Jepsen. Returns whether the line is an event, and no mark.
-    #[inline(always)]
-    pub(super) fn adopt_names(&mut self, titles: &mut Titles<'_>) -> bool {
-        let has_steps = || matches!(&self.value, Some(Cell::Value(value)) if is_transaction(value));
-        let is_bare_transaction = self.f.is_none() && has_steps();
-        if !self.rare.is_empty() {
-            let mut take = |this: &mut Self, field, may_be_usual| {
-                this.take(titles, field, may_be_usual && !is_bare_transaction).map(|(_, cell)| cell)
-            };
-            self.process =
-                take(self, Field::Client, self.process.is_none()).or(self.process.take());
-            let lacks_function = self.f.is_none() && self.process.is_some();
-            self.f = take(self, Field::Function, lacks_function).or(self.f.take());
-            self.value = take(self, Field::Value, self.value.is_none()).or(self.value.take());
-            self.kind = self.kind.take().or_else(|| take(self, Field::Outcome, false));
-
-            let mut parts =
-                Cells::from_iter(self.key.take().map(|key| ("key".into(), key.into_value())));
-            while let Some((name, part)) = self.take(titles, Field::Key, parts.is_empty()) {
-                parts.push((name, part.into_value()));
-            }
-            self.key = join_key(&mut parts).map(Cell::Value);
-        }
-
-        let has = |cell: &Option<Cell<'_>>| cell.as_ref().is_some_and(|cell| !cell.is_null());
-        let is_info = || {
-            self.kind
-                .as_ref()
-                .and_then(Cell::as_str)
-                .is_none_or(|word| kind(word).ok().is_none_or(|it| it == Kind::Info))
-        };
-        has(&self.process)
-            || has(&self.f)
-            || has(&self.key)
-            || is_bare_transaction
-            || has(&self.value) && !is_info()
-    }
-
-    /// Returns how a completion ended that its type calls ok. If the type `is_neutral`, as `return` is, the usual fields
-    /// of a record count too.
-    fn outcome(
-        &mut self,
-        titles: &mut Titles<'_>,
-        f: &str,
-        is_neutral: bool,
-    ) -> Result<Kind, String> {
-        let mut take =
-            |field| self.take(titles, field, is_neutral).map(|(_, cell)| cell.into_value());
-        let status = take(Field::Outcome).as_ref().map_or(Ok(None), Status::of_cell)?;
-        let swapped = take(Field::Swapped).or_else(|| take(Field::Output).filter(|_| f == "cas"));
-        let error = take(Field::Error);
-        let error = error.or_else(|| self.error.take_if(|_| is_neutral).map(Cell::into_value));
-        let error = error.as_ref().and_then(error_text);
-
-        let is_refused = swapped.is_some_and(|it| it == false)
-            || is_neutral && matches!(self.value, Some(Cell::Value(Value::Bool(false))));
-        let status = status.max(error.as_deref().map(Status::of_error));
-        self.error = error.map(|error| Cell::Value(error.into())).or(self.error.take());
-        Ok(match status.unwrap_or(Status::Ok) {
-            Status::Ok if is_refused && f == "cas" => Kind::Fail,
-            Status::Ok => Kind::Ok,
-            Status::NotFound if is_lookup(f) => {
-                self.value = Some(Cell::Value(Value::Null));
-                Kind::Ok
-            }
-            Status::Fail | Status::Mismatch => Kind::Fail,
-            _ => Kind::Info,
-        })
+        Some(self.rare.swap_remove(position).1)
     }
 
     /// Takes the event out of the fields. The error says what is missing or wrong.
@@ -234,39 +158,35 @@ impl<'a> EventFields<'a> {
     pub(super) fn event(
         &mut self,
         names: &mut NameInterner,
-        titles: &mut Titles<'_>,
+        fields: &[FieldName],
     ) -> Result<RawEvent, String> {
         let shown = |cell: Cell<'_>| shortened(&cell.into_value().to_string()).to_owned();
-        let (mut kind, is_neutral) = match self.kind.take() {
+        // A word such as `return` does not say that the operation happened.
+        let (mut kind, is_neutral) = match self.kind.take().or_else(|| self.status.take()) {
             Some(cell) => match cell.as_str() {
                 Some(name) => (kind(name)?, name != "ok"),
                 None => return Err(format!(":type is {}, {KINDS}", shown(cell))),
             },
             None => return Err(format!("an operation needs :type, {KINDS}")),
         };
-        let f = match self.f.take().filter(|cell| !cell.is_null()) {
+        let f = self.f.take().or_else(|| self.take_rare("op").map(Cell::Value));
+        let f = match f.filter(|cell| !cell.is_null()) {
             Some(cell) if cell.as_str().is_none() => {
                 return Err(format!(":f is {}, expected a name", shown(cell)));
             }
             cell => cell.and_then(|cell| cell.into_text(|text| names.intern(text))),
         };
         let function = usual_function(f.as_deref().unwrap_or_default());
-        if kind == Kind::Ok && (is_neutral || !self.rare.is_empty()) {
-            let lacks_answer = self.value.as_ref().is_none_or(Cell::is_null);
-            if is_lookup(function)
-                && let Some((_, answer)) = self.take(titles, Field::Output, lacks_answer)
-            {
-                self.value = Some(answer);
-            }
-            kind = self.outcome(titles, function, is_neutral)?;
-        } else if kind != Kind::Ok
-            && let Some((_, error)) = self.take(titles, Field::Error, self.error.is_none())
-        {
-            self.error = Some(error);
+        let mut value = self.take_value(f.as_deref(), kind);
+        let error = self.error.take().map(Cell::into_value).unwrap_or_default();
+        if kind == Kind::Ok {
+            let has_error = is_neutral || is_named(fields, "error");
+            kind = self.outcome(function, &mut value, error_text(&error).filter(|_| has_error))?;
         }
-        let value = self.take_value(f.as_deref(), kind);
 
-        let process = match self.process.take().map(Cell::into_value).unwrap_or_default() {
+        let process =
+            self.process.take().map(Cell::into_value).or_else(|| self.take_rare("client"));
+        let process = match process.unwrap_or_default() {
             Value::Null if may_lack_process(kind, f.as_deref(), &value) => RecordedProcess::Unnamed,
             Value::Null => return Err("an operation needs :process".to_owned()),
             recorded => {
@@ -275,32 +195,57 @@ impl<'a> EventFields<'a> {
                 process
             }
         };
-        let omits_value = value.is_none()
-            && kind == Kind::Ok
-            && function == "read"
-            && process != RecordedProcess::Nemesis;
+        if !self.key_parts.is_empty() {
+            self.key_parts.extend(self.key.take().map(|key| ("key".into(), key.into_value())));
+            self.key = join_key(&mut self.key_parts).map(Cell::Value);
+        }
 
         // Times such as dates or fractional seconds are kept for `times` to convert.
         let time = self.time.take().map(Cell::into_value).unwrap_or_default();
+        self.rare.retain(|(name, value)| name != "node" && !value.is_null());
         Ok(RawEvent {
+            line: 0,
             index: self.index.take().and_then(|index| index.into_value().as_u64()),
             time: time.as_u64().map(Nanos),
             other_time: (!time.is_u64() && !time.is_null()).then(|| Box::new(time)),
+            process,
+            kind,
             key: self.key.take().and_then(|key| key.into_text(|text| SmolStr::new(text))),
-            error: self.error.take().and_then(|error| error.into_text(|text| names.intern(text))),
+            error: Cell::Value(error).into_text(|text| names.intern(text)),
             is_final: self.take_rare("final?").is_some_and(|mark| mark == true),
-            omits_value,
-            ignored: self.take_ignored(titles.fields),
-            ..RawEvent::new(process, kind, f, value.unwrap_or_default())
+            omits_value: value.is_none() && kind == Kind::Ok && function == "read",
+            value: value.unwrap_or_default(),
+            f,
+            ignored: std::mem::take(&mut self.rare),
         })
     }
 
-    /// Takes the fields that neither Jepsen nor the caller has given a meaning.
+    /// Returns how a completion ended that its type calls ok, by the same words as for a record. Finds its answer.
     #[inline]
-    fn take_ignored(&mut self, fields: &[FieldName]) -> Cells {
-        let is_unknown = |name: &str| name != "node" && fields::meaning(fields, name).is_none();
-        let unknown = self.rare.drain(..).filter(|(name, _)| is_unknown(name));
-        unknown.map(|(name, cell)| (name, cell.into_value())).collect()
+    fn outcome(
+        &mut self,
+        f: &str,
+        value: &mut Option<Value>,
+        error: Option<String>,
+    ) -> Result<Kind, String> {
+        let status = self.status.take().map(Cell::into_value).unwrap_or_default();
+        let status = Status::of_cell(&status)?.max(error.as_deref().map(Status::of_error));
+        let mut answer = || ANSWERS.into_iter().find_map(|name| self.take_rare(name));
+        match status.unwrap_or(Status::Ok) {
+            Status::Ok
+                if f == "cas" && answer().as_ref().or(value.as_ref()) == Some(&json!(false)) =>
+            {
+                return Ok(Kind::Fail);
+            }
+            Status::Ok if is_lookup(f) && value.as_ref().is_none_or(is_zero) => {
+                *value = answer().or(value.take())
+            }
+            Status::Ok => {}
+            Status::NotFound if is_lookup(f) => *value = Some(Value::Null),
+            Status::Fail | Status::Mismatch => return Ok(Kind::Fail),
+            _ => return Ok(Kind::Info),
+        }
+        Ok(Kind::Ok)
     }
 
     /// Takes the value, and adds what Jepsen's kafka test records in other fields.
@@ -321,25 +266,6 @@ impl<'a> EventFields<'a> {
 }
 
 impl RawEvent {
-    /// Creates an event without a line, an index, a time, a key and an error.
-    pub(super) fn new(process: RecordedProcess, kind: Kind, f: Option<Name>, value: Value) -> Self {
-        Self {
-            line: 0,
-            index: None,
-            time: None,
-            other_time: None,
-            process,
-            kind,
-            f,
-            key: None,
-            value,
-            error: None,
-            is_final: false,
-            omits_value: false,
-            ignored: Cells::new(),
-        }
-    }
-
     /// Converts the conventions of other tools to those of this project.
     #[inline(always)]
     pub(super) fn normalized(

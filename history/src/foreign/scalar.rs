@@ -44,11 +44,8 @@ pub(super) fn listed(names: &[impl AsRef<str>]) -> String {
 
 /// Returns the end of a message that lists these unknown fields. Empty if there are none.
 pub(super) fn unknown_fields(names: &[impl AsRef<str>]) -> String {
-    if names.is_empty() {
-        String::new()
-    } else {
-        format!("; the unknown fields are {}", listed(names))
-    }
+    let list = (!names.is_empty()).then(|| format!("; the unknown fields are {}", listed(names)));
+    list.unwrap_or_default()
 }
 
 /// Parses an integer, a ratio or a decimal. Returns `None` if the token is malformed or ambiguous.

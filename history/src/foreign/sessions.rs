@@ -11,11 +11,11 @@
 //! order of transactions in different sessions is unknown, so all events get the same time, which
 //! makes the sessions concurrent.
 
-use super::Format;
-use super::raw::{self, RawEvent, RecordedProcess};
+use super::raw::{RawEvent, RecordedProcess};
 use super::source::{Block, Progress, Source};
 use super::text::{SyntaxError, lines};
-use crate::{History, HistoryError, Kind, Name, Nanos, Operation, Process};
+use super::{Format, completions, txt};
+use crate::{History, HistoryError, Kind, Operation, Process};
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 
@@ -40,10 +40,12 @@ pub(super) fn read(
     format: Format,
     next_session: &mut u64,
 ) -> Result<impl Iterator<Item = RawEvent> + use<>, HistoryError> {
-    let mut transactions: Vec<Transaction> = Vec::new();
+    // Each transaction is its completion, on the line of its first access.
+    let mut transactions: Vec<RawEvent> = Vec::new();
     // The position in `transactions` of each pair of a session and a transaction number.
     let mut positions = HashMap::new();
     let mut current_transaction = 0;
+    let empty = RawEvent { f: Some("txn".into()), value: json!([]), ..RawEvent::default() };
     source.parse(&|block, progress, _| parse(block, progress, format), |place, entry| {
         match entry {
             Entry::NextTransaction => current_transaction += 1,
@@ -58,23 +60,23 @@ pub(super) fn read(
                     false => *positions.entry((session, transaction)).or_insert(transactions.len()),
                 };
                 if position == transactions.len() {
-                    let line = place.line;
-                    transactions.push(Transaction {
-                        line,
-                        session,
-                        is_aborted,
-                        accesses: Vec::new(),
+                    transactions.push(RawEvent {
+                        line: place.line,
+                        process: RecordedProcess::Client(session),
+                        kind: if is_aborted { Kind::Fail } else { Kind::Ok },
+                        error: is_aborted.then(|| "aborted".into()),
+                        ..empty.clone()
                     });
                 }
-                transactions[position].accesses.push(access);
+                if let Value::Array(accesses) = &mut transactions[position].value {
+                    accesses.push(access);
+                }
             }
         }
         Ok(())
     })?;
     *next_session += 1;
-
-    let f = Name::from("txn");
-    Ok(transactions.into_iter().flat_map(move |it| invocation_and_completion(it, &f)))
+    Ok(transactions.into_iter().flat_map(completions::with_invocation))
 }
 
 fn parse(
@@ -94,10 +96,7 @@ fn parse(
                 .map(|access| Entry::Access(access, None))
                 .ok_or("expected `r KEY VALUE`, `w KEY VALUE`, --- or ==="),
         };
-        progress.items.push((
-            line.at,
-            Some(entry.map_err(|why| line.explain(SyntaxError::new(line.at, why)))?),
-        ));
+        progress.items.push((line.at, Some(entry.map_err(|why| line.refuse(why))?)));
     }
     progress.at = text.len();
     Ok(())
@@ -187,28 +186,17 @@ fn is_rule(line: &str, character: char) -> bool {
 }
 
 fn awdit_access(line: &str) -> Option<Value> {
-    let mut words = line.split_ascii_whitespace();
-    let function = words.next()?;
-    let key = words.next()?;
-    let value = words.next()?;
-    let is_access = matches!(function, "r" | "w") && words.next().is_none();
-    if !is_access {
-        return None;
-    }
+    let [function @ ("r" | "w"), key, value, ""] = txt::first_words(line) else { return None };
     Some(json!([function, number(key)?, number(value)?]))
 }
 
 /// Parses `r(KEY,VALUE,SESSION,TRANSACTION)`, or the same with `w`.
 fn isovista_access(line: &str) -> Option<Entry> {
     let (function, rest) = line.strip_suffix(')')?.split_once('(')?;
-    let mut numbers = rest.split(',').map(|text| number(text.trim()));
-    let key = numbers.next()??;
-    let value = numbers.next()??;
-    let session = numbers.next()??;
-    let transaction = numbers.next()??;
-    let is_access = matches!(function, "r" | "w") && numbers.next().is_none();
+    let numbers: Option<Vec<i64>> = rest.split(',').map(|text| number(text.trim())).collect();
+    let [key, value, session, transaction] = numbers?[..] else { return None };
     // `ABORTED`, which is -1, is the only negative number that a transaction may have.
-    let is_access = is_access && transaction >= ABORTED;
+    let is_access = matches!(function, "r" | "w") && transaction >= ABORTED;
     // An aborted transaction has no place in the order of its session, so it may have no session.
     let session =
         u64::try_from(if transaction == ABORTED { session.max(0) } else { session }).ok()?;
@@ -217,27 +205,4 @@ fn isovista_access(line: &str) -> Option<Entry> {
 
 fn number(text: &str) -> Option<i64> {
     text.parse().ok()
-}
-
-/// A transaction with the line of its first access.
-struct Transaction {
-    line: u64,
-    session: u64,
-    is_aborted: bool,
-    accesses: Vec<Value>,
-}
-
-/// Returns the two events of a transaction. In the invocation, the reads have no results yet.
-fn invocation_and_completion(transaction: Transaction, f: &Name) -> [RawEvent; 2] {
-    let Transaction { line, session, is_aborted, accesses } = transaction;
-    let accesses = Value::Array(accesses);
-    let end = if is_aborted { Kind::Fail } else { Kind::Ok };
-    [(Kind::Invoke, raw::without_answers(accesses.clone())), (end, accesses)].map(
-        |(kind, value)| RawEvent {
-            line,
-            time: Some(Nanos(0)),
-            error: (kind == Kind::Fail).then(|| "aborted".into()),
-            ..RawEvent::new(RecordedProcess::Client(session), kind, Some(f.clone()), value)
-        },
-    )
 }

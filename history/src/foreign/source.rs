@@ -4,6 +4,7 @@
 //! block under that assumption. If the block before it turns out to end within an operation, or leaves the parser in
 //! another state, the block is parsed again behind the rest of that one. So threads never change the result.
 
+use super::ForeignOptions;
 use super::text::{Place, SyntaxError};
 use crate::encoding::BlockDecoder;
 use crate::name::NameInterner;
@@ -72,7 +73,7 @@ impl<S: Clone + Default, T> Worker<S, T> {
 pub(super) struct Source<'a> {
     pub(super) input: &'a mut dyn Read,
     pub(super) decoder: BlockDecoder,
-    pub(super) threads: usize,
+    pub(super) options: &'a ForeignOptions,
     /// The place of the first text that is not parsed yet.
     pub(super) place: Place,
     pub(super) remarks: &'a mut Remarks,
@@ -141,12 +142,9 @@ impl Source<'_> {
 
                 // Without a newline, the block may end within a word, which can cause any error.
                 let may_go_on = |error: &SyntaxError| error.is_cut || !block.text.ends_with('\n');
-                let is_in_last_line = block.is_last
-                    && self.place.line > first_line
-                    && !rest.is_empty()
-                    && !rest.contains('\n');
+                let is_last_line = block.is_last && !rest.is_empty() && !rest.contains('\n');
                 match std::mem::replace(result, Ok(())) {
-                    Err(error) if error.is_cut && is_in_last_line => {
+                    Err(error) if error.is_cut && is_last_line && self.place.line > first_line => {
                         self.remarks.cut_line = Some(start.locate(&block.text, error));
                         return Ok(state);
                     }
@@ -154,9 +152,8 @@ impl Source<'_> {
                         return Err(start.locate(&block.text, error));
                     }
                     _ if block.is_last => {
-                        self.remarks
-                            .open_lines
-                            .extend(is_open(&block.text).then_some(self.place.line));
+                        let open_line = is_open(&block.text).then_some(self.place.line);
+                        self.remarks.open_lines.extend(open_line);
                         return Ok(state);
                     }
                     _ if rest.len() < LONGEST_BYTES => {}
@@ -167,7 +164,7 @@ impl Source<'_> {
 
             // A long operation doubles the size, so that it is parsed only a few times.
             let size = rest.len().min(LONGEST_BYTES - rest.len()).max(BLOCK_BYTES);
-            let count = if rest.is_empty() { self.threads } else { 1 };
+            let count = if rest.is_empty() { self.options.threads } else { 1 };
             blocks = self.read_blocks(count.max(1), size, &mut undecoded)?;
         }
     }
@@ -213,10 +210,6 @@ fn is_open(text: &str) -> bool {
 /// Returns the offset after the last newline, or else the offset of the last character, which may be incomplete.
 fn end_of_block(bytes: &[u8]) -> usize {
     let begins_character = |byte: &u8| !(0x80..0xc0).contains(byte);
-    match memchr::memrchr(b'\n', bytes) {
-        Some(newline) => newline + 1,
-        None => {
-            bytes.len() - 1 - bytes.iter().rev().take(4).position(begins_character).unwrap_or(0)
-        }
-    }
+    let unfinished = || bytes.iter().rev().take(4).position(begins_character).unwrap_or(0);
+    memchr::memrchr(b'\n', bytes).map_or_else(|| bytes.len() - 1 - unfinished(), |at| at + 1)
 }

@@ -74,6 +74,11 @@ pub(super) fn error_text(cell: &Value) -> Option<String> {
     (!is_empty).then_some(text)
 }
 
+/// Returns whether a function has an answer and no argument.
+pub(super) fn is_query(f: &str) -> bool {
+    matches!(f, "read" | "dequeue" | "drain" | "generate")
+}
+
 /// Returns whether a function finds a value or nothing.
 pub(super) fn is_lookup(f: &str) -> bool {
     matches!(f, "read" | "dequeue")

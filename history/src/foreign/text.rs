@@ -36,11 +36,6 @@ impl Place {
 
     /// Returns the place after `bytes`, which begin at this place.
     pub(super) fn after(self, bytes: &[u8]) -> Self {
-        if let [line @ .., b'\n'] = bytes
-            && memchr::memchr(b'\n', line).is_none()
-        {
-            return Self { line: self.line + 1, column: 1 };
-        }
         let Some(last) = memchr::memrchr(b'\n', bytes) else {
             return Self { column: self.column + bytes.len() as u64, ..self };
         };
@@ -69,8 +64,8 @@ pub(super) struct Line<'a> {
 
 impl Line<'_> {
     /// Returns an error of this line. Without a newline, the line may only lack its end.
-    pub(super) fn explain(&self, error: SyntaxError) -> SyntaxError {
-        SyntaxError { is_cut: !self.terminated, ..error }
+    pub(super) fn refuse(&self, problem: impl Into<String>) -> SyntaxError {
+        SyntaxError { at: self.at, problem: problem.into(), is_cut: !self.terminated }
     }
 }
 

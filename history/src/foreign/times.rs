@@ -12,7 +12,6 @@ use super::clock::{self, BILLION};
 use super::raw::RawEvent;
 use crate::header::EXAMPLE;
 use crate::{HistoryError, Nanos, Order};
-use serde_json::Value;
 
 /// Sorts the events of several files by their times.
 pub(super) fn merge(events: &mut [RawEvent]) -> Result<Order, HistoryError> {
@@ -63,9 +62,9 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
 /// unless every event has a time that can be converted.
 fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
     let Some(first) = events.iter().find(|event| event.other_time.is_some()) else { return };
+    // A negative number is a placeholder. Among such times, an integer counts as whole seconds.
     let nanos_of = |event: &RawEvent| match &event.other_time {
-        Some(time) => parse(time),
-        // Among such times, an integer counts as whole seconds.
+        Some(time) => Some(clock::parse(time, None).ok()?.nanos(true)).filter(|nanos| *nanos >= 0),
         None => Some(i128::from(event.time?.0) * BILLION),
     };
     let Some(times) = events.iter().map(nanos_of).collect::<Option<Vec<i128>>>() else {
@@ -82,10 +81,4 @@ fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
     for (event, time) in events.iter_mut().zip(times) {
         event.time = u64::try_from((time - earliest) / divisor).ok().map(Nanos);
     }
-}
-
-/// Returns a number of seconds or a date in nanoseconds. A negative number is a placeholder.
-fn parse(time: &Value) -> Option<i128> {
-    let time = clock::parse(time, None).ok()?;
-    Some(time.nanos(true)).filter(|nanos| *nanos >= 0)
 }

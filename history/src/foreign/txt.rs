@@ -46,7 +46,7 @@ pub(super) fn parse(
     Ok(())
 }
 
-/// Normalizes the event of a line.
+/// Normalizes the event of a line. Without a newline, a malformed line may only lack its end.
 pub(super) fn finish(
     event: Result<RawEvent, SyntaxError>,
     line: &Line<'_>,
@@ -54,35 +54,22 @@ pub(super) fn finish(
     options: &ForeignOptions,
     names: &mut NameInterner,
 ) -> Result<RawEvent, SyntaxError> {
-    let event = event.and_then(|event| {
-        event.normalized(format, options, names).map_err(|why| SyntaxError::new(line.at, why))
-    });
-    event.map_err(|error| line.explain(error))
+    let event = event.map_err(|error| SyntaxError { is_cut: !line.terminated, ..error })?;
+    event.normalized(format, options, names).map_err(|why| line.refuse(why))
 }
 
 /// Returns whether the first cells of this line look like an operation.
 pub(super) fn looks_like(line: &str) -> bool {
-    let mut words = line.split_whitespace();
-    let mut next = || words.next().unwrap_or_default();
-    let process = next();
-    let typed = next();
-    let f = next();
-    let value = next();
+    let [process, typed, f, value] = first_words(line);
     parse_process(process).is_ok() && is_type(typed) && f.starts_with(':') && !value.is_empty()
 }
 
 /// Returns whether a line begins like an operation, even if it is damaged. Lines of a stack trace
 /// do not begin like this, and most of them are indented.
 pub(super) fn begins_as_operation(line: &str) -> bool {
-    let mut words = line.split_whitespace();
-    let mut next = || words.next().unwrap_or_default();
-    let first = next();
-    let second = next();
-    let third = next();
+    let [first, second, third] = first_words(line);
     let is_indented = !line.starts_with(first);
-    let has_type_and_function =
-        is_type(first) && second.starts_with(':') || is_type(second) && third.starts_with(':');
-    if has_type_and_function {
+    if is_type(first) && second.starts_with(':') || is_type(second) && third.starts_with(':') {
         return true;
     }
     let is_numbered = first.starts_with(|c: char| c.is_ascii_digit());
@@ -91,7 +78,13 @@ pub(super) fn begins_as_operation(line: &str) -> bool {
     !is_indented && (has_cells || has_process_and_keyword)
 }
 
-fn is_type(word: &str) -> bool {
+/// Returns the first words of a line. Those that it lacks are empty.
+pub(super) fn first_words<const N: usize>(line: &str) -> [&str; N] {
+    let mut words = line.split_whitespace();
+    std::array::from_fn(|_| words.next().unwrap_or_default())
+}
+
+pub(super) fn is_type(word: &str) -> bool {
     word.strip_prefix(':').is_some_and(|name| kind(name).is_ok())
 }
 
@@ -103,36 +96,30 @@ pub(super) fn operation(
     names: &mut NameInterner,
 ) -> Result<RawEvent, SyntaxError> {
     let place = |cell: &str| line.at + offset_of(cell, line.text);
-    let cells = cells(operation_text);
-    let [name, type_cell, f, rest] = cells[..] else {
-        return Err(SyntaxError::new(place(operation_text), CELLS));
+    let refuse = |cell: &str, problem: String| SyntaxError::new(place(cell), problem);
+    let [name, type_cell, f, rest] = cells(operation_text)[..] else {
+        return Err(refuse(operation_text, CELLS.to_owned()));
     };
 
-    let process = parse_process(name).map_err(|problem| SyntaxError::new(place(name), problem))?;
-    let kind =
-        parse_type(type_cell).map_err(|problem| SyntaxError::new(place(type_cell), problem))?;
+    let process = parse_process(name).map_err(|problem| refuse(name, problem))?;
+    let kind = parse_type(type_cell).map_err(|problem| refuse(type_cell, problem))?;
     let Some(f) = f.strip_prefix(':').filter(|f| !f.is_empty()) else {
-        let problem = format!("`{}` is not a function; {CELLS}", scalar::shortened(f));
-        return Err(SyntaxError::new(place(f), problem));
+        return Err(refuse(f, format!("`{}` is not a function; {CELLS}", scalar::shortened(f))));
     };
 
-    let (value, error) = match process {
-        RecordedProcess::Client(_) | RecordedProcess::Unnamed => value(rest, kind, marks_sets)
-            .map_err(|syntax_error| {
-                SyntaxError::new(place(rest) + syntax_error.at, syntax_error.problem)
-            })?,
-        RecordedProcess::Nemesis => {
-            raw::refuse_named_client(name, kind)
-                .map_err(|problem| SyntaxError::new(place(name), problem))?;
-            nemesis_value(rest)
-        }
+    let (value, error) = if process == RecordedProcess::Nemesis {
+        raw::refuse_named_client(name, kind).map_err(|problem| refuse(name, problem))?;
+        nemesis_value(rest)
+    } else {
+        let parsed = value(rest, kind, marks_sets);
+        parsed.map_err(|error| SyntaxError::new(place(rest) + error.at, error.problem))?
     };
 
     let error = Some(error.trim()).filter(|error| !error.is_empty()).map(Name::from);
     // A word such as `:return` does not say that the operation happened.
     let kind =
         if kind == Kind::Ok && type_cell != ":ok" && error.is_some() { Kind::Info } else { kind };
-    Ok(RawEvent { error, ..RawEvent::new(process, kind, Some(names.intern(f)), value) })
+    Ok(RawEvent { process, kind, f: Some(names.intern(f)), value, error, ..RawEvent::default() })
 }
 
 /// Splits the text of an operation into the process, the type, the function and the rest. The rest

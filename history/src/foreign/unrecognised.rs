@@ -25,26 +25,11 @@ pub struct Unrecognised {
 }
 
 /// The magic numbers of binary formats, each with the problem and the advice to show.
-const BINARY: [(&[u8], &str, &str); 6] = [
+const BINARY: [(&[u8], &str, &str); 3] = [
     (
         b"PK\x03\x04",
         "is a zip archive, as spreadsheets are (.xlsx, .ods)",
         "extract the history from the archive, or save the sheet as text with tabs between the cells",
-    ),
-    (
-        b"\x28\xb5\x2f\xfd",
-        "is compressed with zstd, and only gzip is read",
-        "decompress it first: `zstd -dc FILE | harness check -`",
-    ),
-    (
-        b"BZh",
-        "is compressed with bzip2, and only gzip is read",
-        "decompress it first: `bzip2 -dc FILE | harness check -`",
-    ),
-    (
-        b"\xfd7zXZ\0",
-        "is compressed with xz, and only gzip is read",
-        "decompress it first: `xz -dc FILE | harness check -`",
     ),
     (
         b"JEPSEN",
@@ -53,6 +38,10 @@ const BINARY: [(&[u8], &str, &str); 6] = [
     ),
     (b"%PDF", "is a PDF document", "give the file that was recorded"),
 ];
+
+/// The magic numbers of the compressed formats that are not read, each with its program.
+const COMPRESSED: [(&[u8], &str); 3] =
+    [(b"\x28\xb5\x2f\xfd", "zstd"), (b"BZh", "bzip2"), (b"\xfd7zXZ\0", "xz")];
 
 /// The other files that a run writes. Each one is recognised by a field of its first object.
 const RUN_FILES: [(&str, &str); 6] = [
@@ -103,6 +92,11 @@ impl Unrecognised {
 fn binary(start: &[u8]) -> Option<Unrecognised> {
     if let Some((_, problem, advice)) = BINARY.iter().find(|(magic, ..)| start.starts_with(magic)) {
         return Some(Unrecognised::new(*problem, *advice));
+    }
+    if let Some((_, program)) = COMPRESSED.iter().find(|(magic, _)| start.starts_with(magic)) {
+        let problem = format!("is compressed with {program}, and only gzip is read");
+        let advice = format!("decompress it first: `{program} -dc FILE | harness check -`");
+        return Some(Unrecognised::new(problem, advice));
     }
     if start.get(257..262) == Some(b"ustar") {
         let advice = "extract it, and give the history or the folder of the run";

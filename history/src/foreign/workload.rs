@@ -122,14 +122,8 @@ fn deduce(
         OTHER_FUNCTIONS.contains(&f)
             || WORKLOADS.iter().any(|(_, functions)| functions.contains(&f))
     };
-    // Comparing with the first few names spares most searches in the set.
-    let mut functions: Vec<&Name> = Vec::new();
-    for Operation { f, .. } in operations {
-        if !functions.iter().take(16).any(|known| known.equals(f)) {
-            functions.push(f);
-        }
-    }
-    let invoked = BTreeSet::from_iter(functions.into_iter().map(Name::as_str));
+    let mut invoked = BTreeSet::new();
+    invoked.extend(operations.iter().map(|operation| operation.f.as_str()));
 
     if invoked.is_empty() {
         return Err(unclear("no client invokes anything".to_owned()));

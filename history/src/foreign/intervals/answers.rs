@@ -1,13 +1,13 @@
 //! Settles what an answer means where that depends on other records, and refuses answers that can be read in two ways.
 
-use super::call::{Notes, UNCLEAR_CAS, is_query, is_update, unclear_flag};
-use crate::foreign::fields::Titles;
+use super::call::{Notes, UNCLEAR_CAS, failure, is_update, unclear_flag, unknown};
+use super::record::Titles;
 use crate::foreign::scalar::shortened;
-use crate::foreign::status::{Status, is_zero, not_an_outcome, observed, written};
+use crate::foreign::status::{Status, is_query, is_zero, not_an_outcome, observed, written};
 use crate::foreign::{MISMATCH, raw};
-use crate::{Header, Name, Nanos, Operation, Outcome, value_text};
+use crate::{Header, Nanos, Operation, Outcome, value_text};
 use serde_json::Value;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// Why a file is refused, with the position of the operation that shows it.
 pub(super) type Refusal = (usize, String);
@@ -32,7 +32,7 @@ pub(super) fn settle_words(operations: &mut [Operation], notes: &[Notes], given:
         is_data && operation.answer().is_some_and(|answer| !answer.is_null())
     });
 
-    let mut unknown = 0;
+    let mut count = 0;
     for (operation, notes) in operations.iter_mut().zip(notes) {
         let (Some(word), Some(Value::String(text))) = (notes.word, operation.answer()) else {
             continue;
@@ -49,13 +49,12 @@ pub(super) fn settle_words(operations: &mut [Operation], notes: &[Notes], given:
                 Outcome::Ok { index: 0, time: Nanos(0), value: Value::Null }
             }
             _ => {
-                unknown += 1;
-                let error = (word == Status::Error).then(|| text.as_str().into());
-                Outcome::Info { index: Some(0), time: Some(Nanos(0)), error }
+                count += 1;
+                unknown((word == Status::Error).then(|| text.as_str().into()))
             }
         };
     }
-    unknown
+    count
 }
 
 /// Drops the answers of updates. Fails unless they only acknowledge: each function must always give the same answer, or
@@ -79,7 +78,7 @@ pub(super) fn settle_updates(
         return Ok(());
     }
 
-    let mut seen: Vec<(Name, UpdateAnswers)> = Vec::new();
+    let mut by_function = BTreeMap::new();
     for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
         let Operation { f, input, outcome: Outcome::Ok { value, .. }, .. } = operation else {
             continue;
@@ -105,16 +104,12 @@ pub(super) fn settle_updates(
         }
 
         let says_nothing = is_echo || answer.is_null();
-        let Some((_, seen)) = seen.iter_mut().find(|(known, _)| known.equals(f)) else {
-            let first = UpdateAnswers {
-                first: answer,
-                flags: notes.flags,
-                are_equal: true,
-                say_nothing: says_nothing,
-            };
-            seen.push((f.clone(), first));
-            continue;
-        };
+        let seen = by_function.entry(f.as_str()).or_insert_with(|| UpdateAnswers {
+            first: answer.clone(),
+            flags: notes.flags,
+            are_equal: true,
+            say_nothing: true,
+        });
         seen.are_equal &= seen.first == answer;
         seen.say_nothing &= says_nothing;
         if !(seen.are_equal || seen.say_nothing) || seen.flags != notes.flags {
@@ -244,24 +239,19 @@ pub(super) fn settle_omitted_flags(
     notes: &[Notes],
     is_table: bool,
 ) -> Result<(), Refusal> {
-    let flags =
-        operations.iter().zip(notes).filter_map(|(it, notes)| Some((&it.f, notes.success?)));
-    let stated = HashSet::<(Name, bool)>::from_iter(flags.map(|(f, flag)| (f.clone(), flag)));
+    let flag = |(it, notes): (&Operation, &Notes)| Some((it.f.clone(), notes.success?));
+    let stated = BTreeSet::from_iter(operations.iter().zip(notes).filter_map(flag));
 
     for (position, (operation, notes)) in operations.iter_mut().zip(notes).enumerate() {
         let has = |flag| stated.contains(&(operation.f.clone(), flag));
-        if notes.success.is_some() || operation.answer().is_none() {
-            continue;
-        }
-        if !is_table && has(true) && !has(false) && (notes.omits_swapped || !notes.is_declared_ok) {
-            let error = Some(Name::from(if notes.omits_swapped { MISMATCH } else { "false" }));
-            operation.outcome = match notes.omits_swapped {
-                true => Outcome::Fail { index: 0, time: Nanos(0), error },
-                false => Outcome::Info { index: Some(0), time: Some(Nanos(0)), error },
-            };
-        } else if notes.omits_swapped && !notes.is_declared_ok {
-            return Err((position, UNCLEAR_CAS.to_owned()));
-        }
+        let is_false = || !is_table && has(true) && !has(false);
+        operation.outcome = match (notes.omits_swapped, notes.is_declared_ok) {
+            _ if notes.success.is_some() || operation.answer().is_none() => continue,
+            (true, _) if is_false() => failure(Some(MISMATCH.into())),
+            (true, false) => return Err((position, UNCLEAR_CAS.to_owned())),
+            (false, false) if is_false() => unknown(Some("false".into())),
+            _ => continue,
+        };
     }
     Ok(())
 }

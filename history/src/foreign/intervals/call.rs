@@ -1,10 +1,10 @@
 //! Works out what one record says by itself: its function, argument, outcome and answer.
 
-use super::record::{Extras, Record};
+use super::record::{Extras, Memo, Record, Titles};
 use super::timing::Interval;
-use crate::foreign::fields::{Field, Memo, Titles, folded, join_key};
+use crate::foreign::fields::{Field, folded, join_key};
 use crate::foreign::scalar::shortened;
-use crate::foreign::status::{self, Status, flag, is_lookup, is_zero};
+use crate::foreign::status::{self, Status, flag, is_lookup, is_query, is_zero};
 use crate::foreign::{ForeignOptions, MISMATCH, assemble, raw};
 use crate::name::{NameInterner, with_key_text};
 use crate::{Name, Nanos, Operation, Outcome, Process, key_text, normalize_numbers, value_text};
@@ -14,17 +14,22 @@ use smol_str::SmolStr;
 pub(super) const UNCLEAR_CAS: &str = "this cas does not say whether it swapped; give it the result true or false, or \
     name its flag with `--field swapped=NAME`";
 
-/// Returns whether a function has an answer and no argument.
-pub(super) fn is_query(f: &str) -> bool {
-    matches!(f, "read" | "dequeue" | "drain" | "generate")
-}
-
 /// Returns whether the answer of a function says no more than that it happened.
 pub(super) fn is_update(f: &str) -> bool {
     matches!(
         f,
         "write" | "delete" | "append" | "add" | "remove" | "enqueue" | "broadcast" | "transfer"
     )
+}
+
+/// Returns an outcome that is `fail`. Its index and its time are set later.
+pub(super) fn failure(error: Option<Name>) -> Outcome {
+    Outcome::Fail { index: 0, time: Nanos(0), error }
+}
+
+/// Like [`failure`], for `info`.
+pub(super) fn unknown(error: Option<Name>) -> Outcome {
+    Outcome::Info { index: Some(0), time: Some(Nanos(0)), error }
 }
 
 /// One operation. Its process, its indexes and its times are set when all records are known.
@@ -47,7 +52,6 @@ pub(super) struct Notes {
     pub(super) lacks_answer: bool,
     /// Whether a status or a flag says that the operation happened.
     pub(super) is_declared_ok: bool,
-    pub(super) has_unclear_error: bool,
     /// Whether the answer is from a field that holds nothing but answers.
     pub(super) has_output: bool,
     /// Whether that field was an envelope, although the function is beside it.
@@ -62,7 +66,6 @@ pub(super) struct Notes {
 
 /// Converts the records of one block.
 pub(super) struct Interpreter<'a> {
-    has_model: bool,
     options: &'a ForeignOptions,
     pub(super) titles: Titles<'a>,
     functions: Memo<Name>,
@@ -71,22 +74,12 @@ pub(super) struct Interpreter<'a> {
 
 impl<'a> Interpreter<'a> {
     pub(super) fn new(options: &'a ForeignOptions, names: &'a mut NameInterner) -> Self {
-        Self {
-            has_model: options.has_model(),
-            options,
-            titles: Titles::new(&options.fields),
-            functions: Memo::new(),
-            names,
-        }
+        Self { options, titles: Titles::new(&options.fields), functions: Memo::new(), names }
     }
 
-    /// Converts a record, and leaves it empty. Returns `None` if it only marks a phase.
+    /// Converts a record, and leaves it empty.
     #[inline(always)]
-    pub(super) fn call(&mut self, record: &mut Record) -> Result<Option<Call>, String> {
-        if record.is_mark() {
-            *record = Record::default();
-            return Ok(None);
-        }
+    pub(super) fn call(&mut self, record: &mut Record) -> Result<Call, String> {
         let mut notes = Notes::default();
         let f = self.function(record, &mut notes)?;
         let interval = Interval::of(record)?;
@@ -99,11 +92,9 @@ impl<'a> Interpreter<'a> {
         let output = self.output(record, &f, &mut status, &mut notes);
         let (mut input, output) = self.values(record, &f, output)?;
         normalize_numbers(&mut input);
-        if key.is_some()
-            && input.is_null()
-            && !self.has_model
-            && matches!(&*f, "add" | "remove" | "contains")
-        {
+        let needs_element =
+            !self.options.has_model() && matches!(&*f, "add" | "remove" | "contains");
+        if needs_element && key.is_some() && input.is_null() {
             return Err(format!(
                 "this {f} has a key and no `value`; if the key is the element, pass `--field value=key`"
             ));
@@ -111,17 +102,15 @@ impl<'a> Interpreter<'a> {
 
         let (index, time) = (0, Nanos(0));
         let error = error.map(|error| self.names.intern(&error));
-        let mut mismatch =
-            || Outcome::Fail { index, time, error: Some(self.names.intern(MISMATCH)) };
         let outcome = match (status, &*f) {
             _ if interval.end.is_none() => Outcome::Info { index: None, time: None, error: None },
-            (Some(Status::Mismatch), "cas") => mismatch(),
-            (None | Some(Status::Ok), "cas") if !self.has_model => {
+            (Some(Status::Mismatch), "cas") => failure(Some(self.names.intern(MISMATCH))),
+            (None | Some(Status::Ok), "cas") if !self.options.has_model() => {
                 notes.success = has_swapped(flag(record.take(Field::Swapped))?, output, &input)?;
                 notes.omits_swapped = notes.success.is_none();
                 notes.is_declared_ok = status.is_some();
                 match notes.success {
-                    Some(false) => mismatch(),
+                    Some(false) => failure(Some(self.names.intern(MISMATCH))),
                     _ => Outcome::Ok { index, time, value: input.clone() },
                 }
             }
@@ -131,11 +120,8 @@ impl<'a> Interpreter<'a> {
             (Some(Status::NotFound), "read" | "dequeue") => {
                 Outcome::Ok { index, time, value: Value::Null }
             }
-            (Some(Status::Fail), _) => Outcome::Fail { index, time, error },
-            (Some(other), _) => {
-                notes.has_unclear_error = other != Status::Unknown;
-                Outcome::Info { index: Some(index), time: Some(time), error }
-            }
+            (Some(Status::Fail), _) => failure(error),
+            (Some(_), _) => unknown(error),
         };
 
         let operation = Operation {
@@ -152,14 +138,14 @@ impl<'a> Interpreter<'a> {
             unusual: None,
         };
         record.clear();
-        Ok(Some(Call { operation, client, interval, notes, extras: record.extras.take() }))
+        Ok(Call { operation, client, interval, notes, extras: record.extras.take() })
     }
 
     /// Returns the function, and takes the envelopes apart as far as the function allows.
     fn function(&mut self, record: &mut Record, notes: &mut Notes) -> Result<Name, String> {
         let (function, is_nested) = record.take_function(&mut self.titles);
         let f = match function {
-            Some(Value::String(name)) if self.has_model => {
+            Some(Value::String(name)) if self.options.has_model() => {
                 self.names.intern(raw::usual_function(&name))
             }
             Some(Value::String(name)) if name.parse::<u64>().is_err() => {
@@ -176,9 +162,9 @@ impl<'a> Interpreter<'a> {
         };
 
         let has_single_values = match &*f {
-            "cas" => is_nested || !self.has_model,
+            "cas" => is_nested || !self.options.has_model(),
             "transfer" => false,
-            f => !self.has_model && (is_query(f) || is_update(f) || f == "contains"),
+            f => !self.options.has_model() && (is_query(f) || is_update(f) || f == "contains"),
         };
         if has_single_values {
             notes.has_envelope = record.open_envelopes(&mut self.titles, is_nested)? && !is_nested;
@@ -210,7 +196,7 @@ impl<'a> Interpreter<'a> {
         let Some(word) = output.as_str().and_then(Status::of_word) else { return Some(output) };
 
         let value = record.get(Field::Value).or(record.get(Field::Input));
-        let may_be_data = self.has_model || is_query(f) && value.is_none_or(is_zero);
+        let may_be_data = self.options.has_model() || is_query(f) && value.is_none_or(is_zero);
         let is_outcome = match *status {
             Some(Status::Ok) if may_be_data => false,
             Some(Status::Ok) => word == Status::Ok || word == Status::Mismatch && f == "cas",
@@ -221,7 +207,7 @@ impl<'a> Interpreter<'a> {
             *status = Some(word).max(*status);
             return None;
         }
-        let may_be_outcome = match self.has_model {
+        let may_be_outcome = match self.options.has_model() {
             true => status.is_none() && word == Status::Unknown,
             false => may_be_data && (status.is_none() || word == Status::NotFound),
         };
@@ -255,7 +241,7 @@ impl<'a> Interpreter<'a> {
         let input = match (f, input) {
             ("cas", input) => cas_pair(record, input, &mut self.titles)?,
             ("txn", Some(steps)) => raw::without_answers(steps),
-            (_, input) if self.has_model => input.unwrap_or_default(),
+            (_, input) if self.options.has_model() => input.unwrap_or_default(),
             ("read", Some(input)) if input == assemble::FINAL || input.is_object() => input,
             (_, Some(input)) if is_query(f) => {
                 // A query may have an argument only if that is Go's zero value, or repeats the answer.
@@ -275,11 +261,8 @@ impl<'a> Interpreter<'a> {
             }
             (_, input) => input.unwrap_or_default(),
         };
-        if [Field::Expected, Field::New]
-            .into_iter()
-            .filter_map(|it| record.get(it))
-            .any(|it| !is_zero(it))
-        {
+        let is_used = |field| record.get(field).is_some_and(|cell| !is_zero(cell));
+        if is_used(Field::Expected) || is_used(Field::New) {
             return Err(format!(
                 "this {f} has a field such as `from`, `to` or `expected`, which only a cas has; put \
                  its whole argument in `value`, or pass `--field ignore=NAME`"
@@ -311,11 +294,11 @@ impl<'a> Interpreter<'a> {
         let mut answer = match (f, output.filter(|it| !it.is_null() || is_query(f))) {
             // Nothing was found, so any output is only a placeholder, such as Go's zero value.
             ("read" | "dequeue", _) if found == Some(false) => Value::Null,
-            _ if is_false_unexplained && !self.has_model => return Err(unclear_flag(f)),
+            _ if is_false_unexplained && !self.options.has_model() => return Err(unclear_flag(f)),
             ("read" | "dequeue", None | Some(Value::Null)) if found == Some(true) => {
                 return Err(record.lacks("the value that it found", "result"));
             }
-            (_, None) if self.has_model || f == "contains" => found.or(swapped).into(),
+            (_, None) if self.options.has_model() || f == "contains" => found.or(swapped).into(),
             (_, output) => output.unwrap_or_default(),
         };
         normalize_numbers(&mut answer);
@@ -355,23 +338,21 @@ fn stated_status(
     let [kind, outcome, error, timed_out] = fields.map(|field| record.take(field));
     notes.success = outcome.as_ref().and_then(Value::as_bool);
 
-    let mut status = None;
-    let mut error = error.as_ref().and_then(status::error_text);
-    for cell in [kind, outcome].iter().flatten() {
-        let stated = Status::of_cell(cell);
-        // The status of a read may be all that it says about its error.
-        if is_lookup(f) && error.is_none() && matches!(stated, Err(_) | Ok(Some(Status::Error))) {
-            error = Some(key_text(cell));
-        }
-        if is_lookup(f) && error.as_deref().is_some_and(|error| options.means_absent(error)) {
-            return Ok((Some(Status::NotFound), None));
-        }
-        status = status.max(stated?);
+    let cells = || [&kind, &outcome].into_iter().flatten();
+    // The status of a read may be all that it says about its error.
+    let is_error =
+        |cell: &&Value| matches!(Status::of_cell(cell), Err(_) | Ok(Some(Status::Error)));
+    let error = error.as_ref().and_then(status::error_text);
+    let error = error.or_else(|| cells().filter(|_| is_lookup(f)).find(is_error).map(key_text));
+    if is_lookup(f) && error.as_deref().is_some_and(|error| options.means_absent(error)) {
+        return Ok((Some(Status::NotFound), None));
     }
-    let by_error = error.as_deref().map(|error| match options.means_absent(error) {
-        true => Status::NotFound,
-        false => Status::of_error(error),
-    });
+
+    let mut status = None;
+    for cell in cells() {
+        status = status.max(Status::of_cell(cell)?);
+    }
+    let by_error = error.as_deref().map(Status::of_error);
     let has_timed_out = flag(timed_out)? == Some(true);
     if status == Some(Status::Ok) && (has_timed_out || by_error == Some(Status::Error)) {
         return Err("the status is `ok`, and another field has an error or a timeout; pass \
@@ -391,14 +372,8 @@ fn cas_pair(
     titles: &mut Titles<'_>,
 ) -> Result<Value, String> {
     let mut part = |input: &Value, field| {
-        Some(
-            input
-                .as_object()?
-                .iter()
-                .find(|(name, _)| titles.field(name) == Some(field))?
-                .1
-                .clone(),
-        )
+        let mut fields = input.as_object()?.iter();
+        fields.find(|(name, _)| titles.field(name) == Some(field)).map(|(_, part)| part.clone())
     };
 
     let pair = match (record.take(Field::Expected), record.take(Field::New), input) {

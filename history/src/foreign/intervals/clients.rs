@@ -45,31 +45,14 @@ impl Clients {
         Process::Client(position.map_or(u64::MAX, |position| position as u64))
     }
 
-    /// Sorts the operations by their starts, and their lines with them. The order of the rows never decides a tie.
-    pub(super) fn sort(&self, operations: &mut [Operation], lines: &mut [u64]) {
-        let tie = |position: usize| {
-            let operation = &operations[position];
-            let end = completed(operation).unwrap_or(u64::MAX);
-            (end, self.names.get(position_of(operation)), &operation.key, &operation.f, position)
-        };
-        let mut order = Vec::from_iter(operations.iter().map(|it| it.start).zip(0..));
-        order.sort_unstable_by_key(|(start, _)| *start);
-        for tied in order.chunk_by_mut(|a, b| a.0 == b.0) {
-            tied.sort_unstable_by_key(|(_, position)| tie(*position));
-        }
-
-        // Follow each cycle of the permutation, so that the operations need no second vector.
-        for first in 0..order.len() {
-            let mut target = first;
-            loop {
-                let source = std::mem::replace(&mut order[target].1, target);
-                if source == first || source == target {
-                    break;
-                }
-                operations.swap(target, source);
-                lines.swap(target, source);
-                target = source;
-            }
+    /// Sorts the operations by their starts. The order of the rows decides only between operations that are alike.
+    pub(super) fn sort(&self, operations: &mut [Operation]) {
+        operations.sort_by_cached_key(|operation| operation.start);
+        for tied in operations.chunk_by_mut(|a, b| a.start == b.start) {
+            tied.sort_by_cached_key(|it| {
+                let end = completed(it).unwrap_or(u64::MAX);
+                (end, self.names.get(position_of(it)), it.key.clone(), it.f.clone())
+            });
         }
     }
 

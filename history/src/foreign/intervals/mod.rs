@@ -17,19 +17,17 @@ mod record;
 mod table;
 mod timing;
 
-use super::fields::Titles;
 use super::ignored::IgnoredFields;
-use super::scalar::{shortened, unknown_fields};
+use super::scalar::unknown_fields;
 use super::source::Source;
 use super::text::Place;
-use super::{ForeignOptions, Format, absent, assemble, json, workload};
+use super::{ForeignOptions, Format, absent, assemble, json, status, workload};
 use crate::pairing::Pairing;
 use crate::{Header, History, HistoryError, Nanos, Operation, Order, Outcome};
 use answers::Refusal;
 use call::{Call, Interpreter, Notes};
 use clients::Clients;
-use record::{Extras, Record};
-use serde_json::Value;
+use record::{Extras, Record, Titles};
 use std::collections::HashMap;
 use timing::{Interval, Scale};
 
@@ -37,10 +35,10 @@ pub(super) use record::are_of_record;
 pub(super) use table::{is_table, some_titles};
 
 /// The records of a history so far. The vectors have an item for each record.
-pub(super) struct Records<'a> {
-    options: &'a ForeignOptions,
-    history: History,
-    lines: Vec<u64>,
+#[derive(Default)]
+pub(super) struct Records {
+    /// Until the events are numbered, the index of an operation is its line.
+    operations: Vec<Operation>,
     intervals: Vec<Interval>,
     notes: Vec<Notes>,
     spellings: HashMap<usize, Box<str>>,
@@ -49,40 +47,16 @@ pub(super) struct Records<'a> {
     /// The fields of an object around the records.
     skipped: Vec<String>,
     has_table: bool,
-    /// Whether an argument or an answer is neither an integer nor null. Several rules concern only such values.
-    has_rich_values: bool,
-    has_final_reads: bool,
-    has_keyed_access: bool,
-    first_keyless_access: Option<usize>,
 }
 
-impl<'a> Records<'a> {
-    pub(super) fn new(options: &'a ForeignOptions) -> Self {
-        Self {
-            options,
-            history: History::paired(Header::new(""), Order::Time, Pairing::new(Order::Time)),
-            lines: Vec::new(),
-            intervals: Vec::new(),
-            notes: Vec::new(),
-            spellings: HashMap::new(),
-            clients: Clients::default(),
-            ignored: IgnoredFields::default(),
-            skipped: Vec::new(),
-            has_table: false,
-            has_rich_values: false,
-            has_final_reads: false,
-            has_keyed_access: false,
-            first_keyless_access: None,
-        }
-    }
-
+impl Records {
     /// Adds the records of a file.
     pub(super) fn read(
         &mut self,
         source: &mut Source<'_>,
         format: Format,
     ) -> Result<(), HistoryError> {
-        let options = self.options;
+        let options = source.options;
         self.has_table |= format == Format::Csv;
         let add = |place: Place, call| {
             self.add(place.line, call);
@@ -99,7 +73,8 @@ impl<'a> Records<'a> {
             let mut record = Record::default();
             json::parse(block, progress, &options.fields, |object| {
                 record.fill_from_json(object, &mut interpreter.titles)?;
-                interpreter.call(&mut record)
+                // A mark is refused here, and must leave nothing to the next record.
+                interpreter.call(&mut record).inspect_err(|_| record = Record::default())
             })
         };
         let end = source.parse(&parse, add)?;
@@ -110,84 +85,93 @@ impl<'a> Records<'a> {
     #[inline(always)]
     fn add(&mut self, line: u64, call: Call) {
         let Call { mut operation, client, interval, notes, extras } = call;
+        operation.index = line;
         operation.process = self.clients.process(client);
-        let is_rich = |value: &Value| !value.is_i64() && !value.is_null();
-        self.has_rich_values |=
-            is_rich(&operation.input) || operation.answer_mut().is_some_and(|it| is_rich(it));
-        self.has_final_reads |= operation.input == assemble::FINAL && operation.f == "read";
-        if matches!(operation.f.as_str(), "read" | "write" | "cas" | "delete") {
-            match operation.key {
-                Some(_) => self.has_keyed_access = true,
-                None => _ = self.first_keyless_access.get_or_insert(self.lines.len()),
-            }
-        }
 
         let Extras { unknown, spelling } = extras.map(|extras| *extras).unwrap_or_default();
-        self.spellings.extend(spelling.map(|spelling| (self.lines.len(), spelling)));
-        self.ignored.add_request(&unknown, !call::is_query(&operation.f));
+        self.spellings.extend(spelling.map(|spelling| (self.operations.len(), spelling)));
+        self.ignored.add_request(&unknown, !status::is_query(&operation.f));
         if operation.answer().is_some() {
             self.ignored.add_success(&unknown);
         }
-        self.history.operations.push(operation);
-        self.lines.push(line);
+        self.operations.push(operation);
         self.intervals.push(interval);
         self.notes.push(notes);
     }
 
     /// Returns the history, and the line of each operation.
-    pub(super) fn finish(mut self, last_line: u64) -> Result<(History, Vec<u64>), HistoryError> {
-        if self.lines.is_empty() {
+    pub(super) fn finish(
+        mut self,
+        last_line: u64,
+        options: &ForeignOptions,
+    ) -> Result<(History, Vec<u64>), HistoryError> {
+        if self.operations.is_empty() {
             return Err(Place { line: last_line, column: 1 }.refuse("there is no operation"));
         }
-        self.settle_records().map_err(|refusal| self.refuse(refusal))?;
+        let mut history = History::paired(Header::new(""), Order::Time, Pairing::default());
+        history.operations = std::mem::take(&mut self.operations);
+        let mut lines = Vec::from_iter(history.operations.iter().map(|it| it.index));
+        self.check_fields(&history.operations, options).map_err(|it| refuse(&lines, it))?;
+        self.settle_records(&mut history, options).map_err(|it| refuse(&lines, it))?;
 
-        let operations = &mut self.history.operations;
-        let name = workload::name(operations, &self.lines, self.has_final_reads, self.options)?;
+        let operations = &mut history.operations;
+        let has_final_reads =
+            workload::arguments(operations, "read").any(|it| it == assemble::FINAL);
+        let name = workload::name(operations, &lines, has_final_reads, options)?;
         let is_porcupine = name == "porcupine-kv";
-        self.options.set_header(&mut self.history, name, is_porcupine);
-        if !self.options.has_model() {
-            self.settle_answers().map_err(|refusal| self.refuse(refusal))?;
+        options.set_header(&mut history, name, is_porcupine);
+        if !options.has_model() {
+            self.settle_answers(&mut history, options).map_err(|it| refuse(&lines, it))?;
         }
 
-        self.clients.sort(&mut self.history.operations, &mut self.lines);
-        let assigned = self.clients.assign(&mut self.history, self.options.needs_sessions);
-        assigned.map_err(|refusal| self.refuse(refusal))?;
-        clients::number_events(&mut self.history.operations);
-        self.ignored.report(&self.skipped, &mut self.history);
-        Ok((self.history, self.lines))
+        self.clients.sort(&mut history.operations);
+        lines = history.operations.iter().map(|it| it.index).collect();
+        self.clients
+            .assign(&mut history, options.needs_sessions)
+            .map_err(|it| refuse(&lines, it))?;
+        clients::number_events(&mut history.operations);
+        self.ignored.report(&self.skipped, &mut history);
+        Ok((history, lines))
     }
 
-    fn refuse(&self, (position, mut problem): Refusal) -> HistoryError {
-        let line = self.lines[position];
-        // Most programs write an array of JSON on one line.
-        let on_line = |lines: &[u64]| lines.iter().filter(|other| **other == line).count();
-        if on_line(&self.lines) > 1 {
-            problem = format!("record {}: {problem}", on_line(&self.lines[..=position]));
-        }
-        Place { line, column: 1 }.refuse(problem)
-    }
-
-    /// Gives each operation its outcome and its times. Fails if the file lacks something that every workload needs.
-    fn settle_records(&mut self) -> Result<(), Refusal> {
-        let History { operations, warnings, .. } = &mut self.history;
-        let unknown = unknown_fields(&self.ignored.names());
-        let has_answer = |(it, notes): (&Operation, &Notes)| {
-            call::is_query(&it.f) && it.answer().is_some() && !notes.lacks_answer
-        };
+    /// Fails if the ends or a key are missing, or if an ignored field may be an argument that a model needs.
+    fn check_fields(
+        &self,
+        operations: &[Operation],
+        options: &ForeignOptions,
+    ) -> Result<(), Refusal> {
         if self.intervals.iter().all(|interval| interval.end.is_none()) {
             let problem = "no operation has an end; name the field with that time, which cannot be a \
                            duration, with `--field end=NAME`";
-            return Err((0, format!("{problem}{unknown}")));
+            return Err((0, problem.to_owned() + &unknown_fields(&self.ignored.names())));
         }
-        if let Some(position) = self.notes.iter().position(|notes| notes.lacks_answer)
-            && !operations.iter().zip(&self.notes).any(has_answer)
-        {
-            let problem = "this operation needs its answer, in a field `result` or in one that `--field result=NAME` names";
-            return Err((position, format!("{problem}{unknown}")));
-        }
-        answers::settle_omitted_flags(operations, &self.notes, self.has_table)?;
 
-        let given = Vec::from_iter(self.options.initial.iter().chain(&self.options.absent));
+        let is_access = |it: &Operation| matches!(&*it.f, "read" | "write" | "cas" | "delete");
+        let find =
+            |has_key| operations.iter().position(|it| it.key.is_some() == has_key && is_access(it));
+        if let (Some(at), Some(_)) = (find(false), find(true)) {
+            return Err((at, "this operation has no key, and others have one; fill it in".into()));
+        }
+
+        if let Some(name) = self.ignored.find_argument().filter(|_| options.has_model()) {
+            let problem = format!(
+                "the field `{name}` is not understood, and may hold an argument; pass `--field \
+                 value={name}`, another meaning, or `--field ignore={name}`"
+            );
+            return Err((0, problem));
+        }
+        Ok(())
+    }
+
+    /// Gives each operation its outcome and its times.
+    fn settle_records(
+        &mut self,
+        history: &mut History,
+        options: &ForeignOptions,
+    ) -> Result<(), Refusal> {
+        let History { operations, warnings, .. } = history;
+        answers::settle_omitted_flags(operations, &self.notes, self.has_table)?;
+        let given = Vec::from_iter(options.initial.iter().chain(&options.absent));
         let words = answers::settle_words(operations, &self.notes, &given);
         if words > 0 {
             warnings.push(format!(
@@ -195,50 +179,17 @@ impl<'a> Records<'a> {
                  outcomes; give the `status` ok to those that are real answers"
             ));
         }
-        let errors = self.notes.iter().filter(|notes| notes.has_unclear_error).count();
-        if errors > 0 {
-            warnings.push(format!(
-                "{errors} of the operations ended with an error, and may have taken effect; give \
-                 the outcome `fail` to those that certainly did not"
-            ));
-        }
 
-        self.check_fields()?;
-        self.set_times()
-    }
-
-    /// Fails if a key is missing, or if an ignored field may be an argument that a model needs.
-    fn check_fields(&self) -> Result<(), Refusal> {
-        if let Some(position) = self.first_keyless_access.filter(|_| self.has_keyed_access) {
-            return Err((
-                position,
-                "this operation has no key, and others have one; fill it in".into(),
-            ));
-        }
-        match self.ignored.find_argument().filter(|_| self.options.has_model()).map(shortened) {
-            Some(name) => Err((
-                0,
-                format!(
-                    "the field `{name}` is not understood, and may hold an argument; pass `--field \
-                 value={name}`, another meaning, or `--field ignore={name}`"
-                ),
-            )),
-            None => Ok(()),
-        }
-    }
-
-    fn set_times(&mut self) -> Result<(), Refusal> {
         let intervals = std::mem::take(&mut self.intervals);
-        let scale =
-            Scale::of(&intervals, self.has_table).map_err(|(at, problem)| (at, problem.into()))?;
-        for (position, (operation, interval)) in
-            self.history.operations.iter_mut().zip(intervals).enumerate()
+        let scale = Scale::of(&intervals, self.has_table).map_err(|(at, why)| (at, why.into()))?;
+        if !scale.has_unit
+            && let Some(at) = operations.iter().position(|it| it.f == "grant")
         {
-            if operation.f == "grant" && !scale.has_unit {
-                let problem =
-                    "a lease needs the unit of the times; name it, as in `start_ms` and `end_ms`";
-                return Err((position, problem.into()));
-            }
+            let problem =
+                "a lease needs the unit of the times; name it, as in `start_ms` and `end_ms`";
+            return Err((at, problem.into()));
+        }
+        for (operation, interval) in operations.iter_mut().zip(intervals) {
             let (start, end) = scale.nanos(&interval);
             operation.start = start;
             operation.invoked = Nanos(start);
@@ -254,35 +205,45 @@ impl<'a> Records<'a> {
     }
 
     /// Gives the answers the form that the workload expects.
-    fn settle_answers(&mut self) -> Result<(), Refusal> {
-        self.history.absent_assumed = self.options.absent.is_empty();
+    fn settle_answers(
+        &self,
+        history: &mut History,
+        options: &ForeignOptions,
+    ) -> Result<(), Refusal> {
+        history.absent_assumed = options.absent.is_empty();
         // Where a flag says that a value was found, a read without the flag has found nothing.
-        if let Some(position) = self.notes.iter().position(|notes| notes.omits_value)
-            && self.history.absent_assumed
+        if let Some(at) = self.notes.iter().position(|notes| notes.omits_value)
             && self.notes.iter().all(|notes| notes.flags[0] != Some(true))
         {
-            absent::refuse_omitted_zeros(&self.history).map_err(|problem| (position, problem))?;
+            let is_bare = self.notes[at].lacks_answer;
+            absent::check_omission(history, is_bare, options).map_err(|why| (at, why))?;
         }
 
-        let History { operations, header, .. } = &mut self.history;
+        let History { operations, header, .. } = history;
         answers::refuse_surplus_successes(operations, header)?;
         answers::settle_updates(operations, &self.notes, &header.workload)?;
-        let compares_cells = self.has_table && !header.workload.ends_with("counter");
-        if compares_cells {
-            answers::refuse_merged_values(operations, &self.spellings)?;
-        }
-        if !self.has_rich_values && header.initial != "" {
-            return Ok(());
-        }
-
         if header.workload != "lock" {
-            let titles = &mut Titles::new(&self.options.fields);
-            answers::refuse_unclear_objects(operations, &self.notes, titles)?;
+            answers::refuse_unclear_objects(
+                operations,
+                &self.notes,
+                &mut Titles::new(&options.fields),
+            )?;
         }
-        if compares_cells {
+        if self.has_table && !header.workload.ends_with("counter") {
+            answers::refuse_merged_values(operations, &self.spellings)?;
             answers::refuse_reformatted_values(operations)?;
         }
         answers::unify_absent_values(operations, &header.initial, self.has_table);
         Ok(())
     }
+}
+
+fn refuse(lines: &[u64], (position, mut problem): Refusal) -> HistoryError {
+    let line = lines[position];
+    // Most programs write an array of JSON on one line.
+    let on_line = |lines: &[u64]| lines.iter().filter(|other| **other == line).count();
+    if on_line(lines) > 1 {
+        problem = format!("record {}: {problem}", on_line(&lines[..=position]));
+    }
+    Place { line, column: 1 }.refuse(problem)
 }

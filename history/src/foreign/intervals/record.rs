@@ -4,7 +4,7 @@
 //! do in Porcupine's `Operation`. It is one if the input names the function, or if all its fields are parts of an
 //! argument or an answer.
 
-use crate::foreign::fields::{Field, FieldName, Title, Titles, folded};
+use crate::foreign::fields::{Field, FieldName, Title, folded};
 use crate::foreign::ignored::Cells;
 use crate::foreign::json::{self, Object};
 use crate::foreign::scalar::{shortened, unknown_fields};
@@ -22,7 +22,47 @@ pub(in crate::foreign) fn are_of_record<'a>(
     has(&[Field::Start, Field::End]) && has(&[Field::Function, Field::Input, Field::Type])
 }
 
-impl Titles<'_> {
+/// Remembers what the first few distinct words of a file mean, because they repeat in each record.
+pub(super) struct Memo<T>(Vec<(Box<str>, T)>);
+
+impl<T: Clone> Memo<T> {
+    const SIZE: usize = 64;
+
+    pub(super) fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(super) fn get(&mut self, word: &str, meaning: impl FnOnce() -> T) -> T {
+        if let Some((_, known)) = self.0.iter().find(|(known, _)| **known == *word) {
+            return known.clone();
+        }
+        let meaning = meaning();
+        if self.0.len() < Self::SIZE {
+            self.0.push((word.into(), meaning.clone()));
+        }
+        meaning
+    }
+}
+
+/// Looks up the meanings of names.
+pub(super) struct Titles<'a> {
+    fields: &'a [FieldName],
+    known: Memo<Option<Title>>,
+}
+
+impl<'a> Titles<'a> {
+    pub(super) fn new(fields: &'a [FieldName]) -> Self {
+        Self { fields, known: Memo::new() }
+    }
+
+    fn get(&mut self, name: &str) -> Option<Title> {
+        self.known.get(name, || Title::parse(self.fields, name))
+    }
+
+    pub(super) fn field(&mut self, name: &str) -> Option<Field> {
+        self.get(name).map(|title| title.field)
+    }
+
     fn in_input(&mut self, name: &str) -> Option<Field> {
         match self.field(name)? {
             Field::Type => Some(Field::Function),
@@ -92,10 +132,6 @@ impl Record {
     ) -> Result<(), String> {
         for (name, text) in object.0 {
             let title = titles.get(&name);
-            if let Ok(number) = text.parse::<i64>() {
-                self.set(title, &name, number.into())?;
-                continue;
-            }
             let is_time = title.is_some_and(|it| matches!(it.field, Field::Start | Field::End));
             let value = match json::plain_string(text) {
                 Some(string) => string.into(),
@@ -167,17 +203,6 @@ impl Record {
             *slot = Some(value);
         }
         Ok(())
-    }
-
-    /// Returns whether the record is no operation, and only marks a phase of the test.
-    pub(super) fn is_mark(&self) -> bool {
-        use Field::{Client, End, Function, Input, Output, Start, Type, Value};
-        let has = |field| self.get(field).is_some_and(|cell| !cell.is_null());
-        let is_typed_operation = has(Type) && has(Start) && has(End);
-        let has_key = self.key.iter().any(|(_, part)| !part.is_null());
-        !(is_typed_operation
-            || has_key
-            || [Client, Function, Input, Value, Output].into_iter().any(has))
     }
 
     /// Says that `what` is missing, and which flag names it.
@@ -258,22 +283,18 @@ impl Record {
     /// Moves only the key and the outcome out of Porcupine's `Input` and `Output`. The other fields stay the argument and
     /// the answer.
     pub(super) fn trim_envelopes(&mut self, titles: &mut Titles<'_>) -> Result<(), String> {
-        for side in [Field::Input, Field::Output] {
-            let Some(Value::Object(fields)) =
-                self.values[side as usize].take_if(|it| it.is_object())
-            else {
-                continue;
-            };
+        use Field::{Error, Ignored, Input, Key, Outcome, Output, Swapped, TimedOut, Type};
+        for side in [Input, Output] {
+            let envelope = self.values[side as usize].take_if(|it| it.is_object());
+            let Some(Value::Object(fields)) = envelope else { continue };
             let mut rest = Map::new();
             for (name, value) in fields {
                 let is_word = value.as_str().and_then(Status::of_word).is_some();
                 let field = match side {
-                    Field::Input => titles
-                        .in_input(&name)
-                        .filter(|it| matches!(it, Field::Key | Field::Ignored)),
+                    Input => titles.in_input(&name).filter(|it| matches!(it, Key | Ignored)),
                     _ => titles.in_output(&name).filter(|field| match field {
-                        Field::Outcome | Field::Type => is_word,
-                        other => matches!(other, Field::Error | Field::TimedOut | Field::Ignored),
+                        Outcome | Type => is_word,
+                        other => matches!(other, Error | TimedOut | Ignored),
                     }),
                 };
                 match field {
@@ -282,12 +303,8 @@ impl Record {
                 }
             }
 
-            let is_bare = |name: &String| {
-                matches!(
-                    titles.in_output(name),
-                    Some(Field::Input | Field::Output | Field::Swapped)
-                )
-            };
+            let is_bare =
+                |name: &String| matches!(titles.in_output(name), Some(Input | Output | Swapped));
             let is_single = rest.len() <= 1 && rest.keys().all(is_bare);
             let value =
                 if is_single { rest.into_values().next().unwrap_or_default() } else { rest.into() };

@@ -92,7 +92,9 @@ pub(super) fn parse(
             let call =
                 columns.fill(&mut record, &cells).and_then(|()| interpreter.call(&mut record));
             let is_cut = !input[..rows.at].ends_with('\n');
-            progress.items.push((at, call.map_err(|problem| SyntaxError { at, problem, is_cut })?));
+            progress
+                .items
+                .push((at, Some(call.map_err(|problem| SyntaxError { at, problem, is_cut })?)));
         }
         progress.at = rows.at;
     }
@@ -116,10 +118,8 @@ impl Columns {
         let filled =
             |line: &str| line.split(separator).filter(|cell| !cell.trim().is_empty()).count();
         if let Some(line) = lines(&input[..at]).find(|line| filled(line.text) >= many) {
-            return Err(SyntaxError::new(
-                line.at,
-                "this row is above the titles; move them to the top",
-            ));
+            let problem = "this row is above the titles; move them to the top";
+            return Err(SyntaxError::new(line.at, problem));
         }
         let is_padded = has_padding(&input[at..rows.at], separator);
         Ok((Self { names, titles, separator, is_padded }, rows.at))
@@ -205,15 +205,8 @@ impl Cell<'_> {
     #[inline]
     fn value(&self, field: Field, padding: Padding) -> Result<Value, String> {
         let trimmed = value(field, &self.text)?;
-        let is_data = matches!(
-            field,
-            Field::Value
-                | Field::Input
-                | Field::Expected
-                | Field::New
-                | Field::Output
-                | Field::ReadOutput
-        );
+        use Field::{Expected, Input, New, Output, ReadOutput};
+        let is_data = matches!(field, Field::Value | Input | Expected | New | Output | ReadOutput);
         if !is_data || trimmed.is_array() || trimmed.is_object() {
             return Ok(trimmed);
         }

@@ -91,10 +91,7 @@ pub(super) struct Scale {
 
 impl Scale {
     /// Finds the scale of all intervals. An error has the position of the interval that it concerns.
-    pub(super) fn of(
-        intervals: &[Interval],
-        is_table: bool,
-    ) -> Result<Self, (usize, &'static str)> {
+    pub(super) fn of(intervals: &[Interval], is_table: bool) -> Result<Self, (usize, &str)> {
         let times = |interval: &Interval| interval.end.into_iter().chain([interval.start]);
         let notation = intervals[0].start.notation;
         if let Some(position) =
@@ -128,10 +125,9 @@ impl Scale {
         // Times that begin within the first hour already count from the start of the test, and are not shifted.
         let origin = if (0..HOUR).contains(&earliest) { 0 } else { earliest };
         if latest - origin > i128::from(i64::MAX) {
-            return Err((
-                0,
-                "the times span centuries; name their unit, as in `start_us` and `end_us`",
-            ));
+            let problem =
+                "the times span centuries; name their unit, as in `start_us` and `end_us`";
+            return Err((0, problem));
         }
         Ok(Self { are_seconds, origin, has_unit: notation != Notation::Number })
     }

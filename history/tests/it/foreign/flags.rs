@@ -1,7 +1,7 @@
 //! Tests what a file leaves in doubt, and the options that settle it.
 
 use super::{all_said, options};
-use history::{ForeignOptions, Format, History, HistoryError, read_foreign};
+use history::{ForeignOptions, Format, Guess, History, HistoryError, Meaning, read_foreign};
 use serde_json::json;
 
 /// Reads a text with the arguments of `--field`, which spaces separate.
@@ -22,17 +22,6 @@ fn a_doubt_is_refused_until_a_field_is_named() {
     for (titles, rows, field, last) in [
         ("kind,value", "write,1", "op=kind", "write - 1 → ok null"),
         ("op,key", "add,5 remove,5", "value=key", "remove - 5 → ok null"),
-        ("op,value,account", "write,1,a write,2,b read,1,a", "key=account", "read a null → ok 1"),
-        ("op,value,node", "write,1,a write,2,b read,2,a", "ignore=node", "read - null → ok 2"),
-        ("op,value,state", "write,1,ok write,2,aborted", "status=state", "write - 2 → fail -"),
-        (
-            "op,key,value,done",
-            "write,a,1,true write,a,2,false",
-            "status=done",
-            "write a 2 → info -",
-        ),
-        ("op,value,note", "write,1, write,2,reset", "error=note", "write - 2 → info reset"),
-        ("op,value,got", "write,1, read,0,1", "result=got", "read - null → ok 1"),
         ("op,value,status,timeout", "write,1,ok,1", "ignore=timeout", "write - 1 → ok null"),
         ("op,value,status,err", "write,1,ok,0.1", "ignore=err", "write - 1 → ok null"),
         ("op,value,old", "write,1, write,2,1", "ignore=old", "write - 2 → ok null"),
@@ -59,6 +48,38 @@ fn a_doubt_is_refused_until_a_field_is_named() {
         let text = table(titles, rows);
         assert!(with_fields(&text, "").is_err(), "{text}");
         let history = with_fields(&text, field).unwrap();
+        assert_eq!(all_said(&history).pop().unwrap(), format!("0 {last}"), "{text}");
+    }
+}
+
+#[test]
+fn an_ignored_field_is_a_guess_until_it_is_named() {
+    for (titles, rows, meaning, last) in [
+        ("op,value,x", "write,1,a write,2,b read,1,a", Meaning::Key, "read a null → ok 1"),
+        (
+            "op,key,value,x",
+            "write,k,1,a write,k,2,b read,k,1,a",
+            Meaning::Key,
+            r#"read ["k","a"] null → ok 1"#,
+        ),
+        ("op,value,x", "write,1,ok write,2,aborted", Meaning::Status, "write - 2 → fail -"),
+        (
+            "op,value,ok,x",
+            "write,1,ok,ok write,2,ok,aborted",
+            Meaning::Status,
+            "write - 2 → fail -",
+        ),
+        ("op,value,x", "write,1,true write,2,false", Meaning::Status, "write - 2 → info -"),
+        ("op,value,x", "write,1, write,2,reset", Meaning::Error, "write - 2 → info reset"),
+        ("op,value,x", "write,1,200 write,2,503", Meaning::Error, "write - 2 → info 503"),
+        ("op,value,x", "write,1, read,0,1", Meaning::Answer, "read - null → ok 1"),
+    ] {
+        let text = table(titles, rows);
+        let is_offered = |guess: &Guess| matches!(guess, Guess::IgnoredField { meaning: offered, .. } if *offered == meaning);
+        assert!(with_fields(&text, "").unwrap().guesses.iter().any(is_offered), "{text}");
+        assert_eq!(with_fields(&text, "ignore=x").unwrap().guesses, [], "{text}");
+
+        let history = with_fields(&text, &format!("{}=x", meaning.name())).unwrap();
         assert_eq!(all_said(&history).pop().unwrap(), format!("0 {last}"), "{text}");
     }
 }
@@ -92,14 +113,10 @@ fn a_field_that_cannot_matter_is_only_listed() {
     for (titles, rows, why) in [
         ("op,value,id", "write,1,7 read,1,8 read,1,9", "no value repeats"),
         ("op,value,run", "write,1,7 read,1,7", "the value never changes"),
-        (
-            "op,key,value,ok,node",
-            "write,a,1,ok,x read,a,1,ok,y read,a,1,ok,x",
-            "nothing is missing",
-        ),
+        ("op,key,value,ok,node", "write,a,1,ok,x read,a,1,ok,y read,a,1,ok,x", "a node is no key"),
     ] {
         let history = with_fields(&table(titles, rows), "").unwrap();
-        assert_eq!(history.warnings.len(), 1, "{why}");
+        assert_eq!((history.warnings.len(), history.guesses), (1, Vec::new()), "{why}");
     }
 }
 
@@ -120,7 +137,7 @@ fn a_word_for_an_absent_value_becomes_null() {
     let txt = "0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 1\n";
     for (format, text) in [(Format::Csv, &*csv), (Format::Txt, txt)] {
         let options =
-            ForeignOptions { absent: Some(json!(0)), initial: Some(json!(0)), ..options(format) };
+            ForeignOptions { absent: vec![json!(0)], initial: Some(json!(0)), ..options(format) };
         let history = read_foreign(text.as_bytes(), &options).unwrap();
         assert_eq!(all_said(&history)[0], "0 read - null → ok null");
         assert!(history.header.initial.is_null() && !history.absent_assumed);
@@ -181,7 +198,7 @@ fn a_written_object_keeps_its_fields() {
 #[test]
 fn the_word_for_an_absent_value_may_be_an_error_and_no_item() {
     let read = |text: &str| {
-        let options = ForeignOptions { absent: Some(json!("gone")), ..options(Format::Csv) };
+        let options = ForeignOptions { absent: vec![json!("gone")], ..options(Format::Csv) };
         read_foreign(text.as_bytes(), &options)
     };
     let history = read(&table("op,value,error", "write,1, read,,gone")).unwrap();

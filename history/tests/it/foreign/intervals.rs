@@ -31,7 +31,7 @@ fn every_way_to_save_a_table_gives_the_same_operations() {
         separated(" , "),
         indented,
         format!("\u{feff}{}", clean.replace('\n', "\r\n")),
-        format!("{TITLES}{reversed}"),
+        format!("{TITLES}{reversed}\n"),
         format!("Run 5,,,\n\n{clean},,,\n{TITLES}"),
         format!("\"Client ID\",Operation,Key,Input,Output,Outcome,Call Time,returned_at\n{ROWS}"),
     ];
@@ -182,9 +182,14 @@ fn an_answer_of_a_read_is_not_dropped_silently() {
 #[test]
 fn an_error_that_contains_a_stored_word_stays_an_error() {
     for (update, result, outcome, why) in [
-        ("write,a,ok", "error: broken pipe", "info -", "only `ok` was written"),
+        ("write,a,ok", "error: broken pipe", "info error: broken pipe", "only `ok` was written"),
         ("write,a,timeout", "read timeout", "info -", "a write replaces the whole value"),
-        ("append,a,ok", "error: broken pipe", "info -", "`ok` does not explain `error`"),
+        (
+            "append,a,ok",
+            "error: broken pipe",
+            "info error: broken pipe",
+            "`ok` does not explain `error`",
+        ),
         ("append,a,timeout", "xtimeout", "ok \"xtimeout\"", "appends join their words"),
     ] {
         let history = table(&format!("0,{update},,,1,2\n0,read,a,,{result},,3,4"));
@@ -304,7 +309,6 @@ fn what_could_be_misread_is_refused_with_its_line() {
     for (text, problem) in [
         ("client,op,start,end\n0,acquire,1,3\n0,acquire,2,4\n", "needs a `client`"),
         ("op,value,start,latency\nwrite,1,1,2\n", "no operation has an end"),
-        ("op,value,reply,start,end\nwrite,1,,1,2\nread,,1,3,4\n", "which no read has"),
         ("op;value;result;start;end\nwrite;1,500;;1;2\nread;;1500;3;4\n", "the same format"),
         ("op,value,start,end\nwrite,x ,1,2\nread,x,3,4\n", "only in its spaces"),
         (
@@ -327,11 +331,20 @@ fn what_could_be_misread_is_refused_with_its_line() {
         ),
         ("op,value,start,call,end\nwrite,1,1,0,2\n", "`call` means the same"),
         ("write,1,1,2\nop,value,start,end\nwrite,2,3,4\n", "above the titles"),
-        (r#"{"op":"read","reply":1,"start":1,"end":2}"#, "needs its answer"),
+        (
+            r#"{"op":"put","v":1,"call":1,"end":2}{"op":"read","reply":1,"start":3,"end":4}"#,
+            "needs its answer",
+        ),
     ] {
         let error = detect_and_read(text).unwrap_err().to_string();
         assert!(error.contains(problem), "{text}: {error}");
     }
+}
+
+#[test]
+fn a_row_of_endless_separators_is_refused_before_it_is_split() {
+    let error = detect_and_read(format!("{TITLES}{ROWS}{}\n", ",".repeat(2 << 20))).unwrap_err();
+    assert!(matches!(error, HistoryError::Event { line: 5, .. }), "{error}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests how each format's operations are parsed, and how malformed ones are refused.
 
 use super::{all_said, line_of, options, read, refused};
-use history::{Format, Order, read_foreign};
+use history::{Format, Guess, Order, read_foreign};
 use serde_json::json;
 
 #[test]
@@ -138,7 +138,7 @@ fn txt_may_have_blanks_for_tabs() {
 
 /// The last line is cut off: `3` may be the start of `34`.
 #[test]
-fn a_last_line_without_newline_is_left_out_where_values_do_not_end_themselves() {
+fn a_last_line_without_newline_is_in_doubt_where_values_do_not_end_themselves() {
     let txt = "0\t:invoke\t:write\t34\n0\t:ok\t:write\t3";
     let log = "INFO  jepsen.util - 0\t:invoke\t:write\t34\nINFO  jepsen.util - 0\t:ok\t:write\t3";
     // A closed list and `nil` are complete without a newline. An open list is not.
@@ -147,13 +147,13 @@ fn a_last_line_without_newline_is_left_out_where_values_do_not_end_themselves() 
         assert_eq!(read(Format::Txt, &text).left_out, is_left_out, "{value}");
     }
 
+    // A line of early Jepsen may also have lost its error, so it is left out.
+    assert!(read(Format::Log, log).left_out);
+    assert_eq!(read(Format::Txt, txt).guesses, [Guess::LastLine(0)]);
     for (format, text) in [(Format::Txt, txt), (Format::Log, log)] {
-        let history = read(format, text);
-        assert_eq!(all_said(&history), ["0 write - 34 → open"]);
-        assert!(history.left_out && history.warnings[0].contains("no newline"));
         let history = read(format, &format!("{}4\n", text));
         assert_eq!(all_said(&history), ["0 write - 34 → ok 34"]);
-        assert!(!history.left_out && history.warnings.is_empty());
+        assert!(!history.left_out && history.warnings.is_empty() && history.guesses.is_empty());
     }
 }
 
@@ -384,31 +384,6 @@ fn bytes_that_are_no_text_are_refused_where_they_stand() {
         let error = read_foreign(bytes, &options(format)).unwrap_err();
         assert!(error.to_string().starts_with("line 2, column 3: this is not UTF-8"), "{error}");
     }
-}
-
-#[test]
-fn a_last_number_is_complete_if_no_longer_one_could_be_right() {
-    for (f, first, second, answer, is_left_out) in [
-        // No written value is longer and begins with 1.
-        ("write", 1, 2, 1, false),
-        // 1 may be the start of 12.
-        ("write", 1, 12, 1, true),
-        // 3 was never written, so it is not known to be complete.
-        ("write", 1, 2, 3, true),
-        // The sum cannot exceed 3.
-        ("add", 1, 2, 3, false),
-        // 1 may be the start of 13.
-        ("add", 6, 7, 1, true),
-    ] {
-        let text = format!(
-            "0 :invoke :{f} {first}\n1 :invoke :{f} {second}\n2 :invoke :read nil\n2 :ok :read {answer}"
-        );
-        assert_eq!(read(Format::Txt, &text).left_out, is_left_out, "{text}");
-    }
-    assert!(
-        !read(Format::Txt, "0 :invoke :write 34\n0 :ok :write 34").left_out,
-        "the answer repeats the whole argument"
-    );
 }
 
 #[test]
