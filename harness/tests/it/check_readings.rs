@@ -100,6 +100,7 @@ fn a_harmless_field_changes_no_verdict() {
         ("request", json!([7, 8, 9]), "no value repeats"),
         ("run", json!(["a", "a", "a"]), "the value never changes"),
         ("server", json!(["a", "a", "b"]), "nothing was written through b"),
+        ("revision", json!(["r1", "r2", null]), "every write has it, so it is no error"),
         ("node", json!(["a", "b", "a"]), "a node is no key"),
         ("latency_ms", json!([3, 7, 3]), "nor is a latency"),
     ] {

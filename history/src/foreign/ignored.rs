@@ -151,7 +151,8 @@ impl IgnoredFields {
 impl Column {
     /// Returns whether the field sorts the requests into groups. One that never changes, or never repeats, does not.
     fn makes_groups(&self, requests: usize) -> bool {
-        let left_out = requests - self.requests;
+        // A line may have a field twice.
+        let left_out = requests.saturating_sub(self.requests);
         let groups = self.distinct.len() + left_out.min(1);
         groups > 1 && (self.has_repeats || left_out > 1)
     }

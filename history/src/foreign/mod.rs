@@ -161,7 +161,8 @@ impl<'a> ForeignReader<'a> {
             Some(Collected::Export(history, lines)) => (*history, lines),
         };
         add_remarks(self.remarks, &mut history, &lines);
-        if seeks_errors {
+        // A read of all accounts cannot miss a key.
+        if seeks_errors && history.header.workload != "bank" {
             history.guesses.extend(absent::read_errors(&history));
         }
 

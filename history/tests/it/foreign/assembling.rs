@@ -128,7 +128,7 @@ fn pairs_are_keys_only_where_the_caller_says_so() {
     // Without `--independent`, the two keys would be one register, and a correct history would look
     // wrong.
     let said = refused_with(&named(Format::Edn, "register"), PAIRS);
-    assert!(said.starts_with("line 2, column 1: this read is invoked with a pair"), "{said}");
+    assert!(said.starts_with("line 2: this read is invoked with a pair"), "{said}");
 
     for (text, said) in [
         (PAIRS.replace("[1 5]", "5"), "line 1, column 1: with --independent a value is a pair"),

@@ -21,7 +21,8 @@ fn edn_is_one_map_a_line_or_one_vector_or_list() {
         let history = read(Format::Edn, &text);
         assert_eq!(all_said(&history), expected, "{text}");
         assert_eq!(history.order, Order::Position);
-        assert!(history.warnings.is_empty() && !history.left_out);
+        assert_eq!(history.warnings.len(), 1, "`:extra` is ignored");
+        assert!(!history.left_out);
     }
 }
 
@@ -58,8 +59,10 @@ fn edn_refuses_what_is_no_operation() {
 fn an_ok_read_needs_its_value() {
     let edn = "{:process 0, :type :invoke, :f :r}\n{:process 0, :type :ok, :f :r, :valeu 3}\n";
     assert!(refused(Format::Edn, edn).starts_with("line 2, column 1: an ok read needs the :value"));
-    let json = r#"[{"process":0,"type":"ok","f":"read"}]"#;
-    assert!(refused(Format::Elle, json).starts_with("line 1, column 2: an ok read needs"));
+    let json = r#"{"process":0,"type":"invoke","f":"write","value":3}
+                  {"process":1,"type":"invoke","f":"read"}
+                  {"process":1,"type":"ok","f":"read","valeu":3}"#;
+    assert!(refused(Format::Elle, json).starts_with("line 3, "), "no read shows where answers are");
 }
 
 #[test]

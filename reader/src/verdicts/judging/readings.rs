@@ -11,7 +11,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, Doubt, Verdict};
 use history::{Guess, History, Meaning, Operation, Order, Outcome, shell_word};
 use serde_json::Value;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 /// Up to this many guesses, an invalid history is tried with every combination of them.
@@ -116,6 +116,13 @@ fn try_reading(
         history.absent_assumed = false;
     }
 
+    // What every success of a function has, such as the revision of a write, is no error.
+    let excuses = |guess: &&Guess| matches!(guess, Guess::IgnoredField { only_excuses: true, .. });
+    let withdraws_answers = guesses.iter().any(excuses);
+    if withdraws_answers && silences_a_function(&recorded.history, &history) {
+        return Trial::Same;
+    }
+
     let other = CheckInput::of_history(String::new(), history).with_model(recorded.model);
     let judged = find_workload(&other, &options).and_then(|workload| {
         let workload =
@@ -125,11 +132,8 @@ fn try_reading(
     });
     let Ok((check, _)) = judged else { return Trial::Same };
 
-    // A field that would be an error in every answer is no error.
-    let is_error =
-        |guess: &&Guess| matches!(guess, Guess::IgnoredField { meaning: Meaning::Error, .. });
     let lacks_evidence = check.doubts.iter().any(|doubt| doubt.subject().is_some());
-    if check.verdict() == verdict || lacks_evidence && guesses.iter().any(is_error) {
+    if check.verdict() == verdict || withdraws_answers && lacks_evidence {
         return Trial::Same;
     }
     Trial::Changed(check.verdict())
@@ -224,6 +228,19 @@ fn answer(operation: &Operation) -> Option<&Value> {
         Outcome::Ok { value, .. } => Some(value),
         Outcome::Fail { .. } | Outcome::Info { .. } => None,
     }
+}
+
+/// Returns whether a function that succeeded several times never succeeds in the `other` reading.
+fn silences_a_function(history: &History, other: &History) -> bool {
+    let successes = |history: &History| {
+        let mut counts = BTreeMap::new();
+        for operation in history.operations.iter().filter(|operation| answer(operation).is_some()) {
+            *counts.entry(operation.f.clone()).or_insert(0) += 1;
+        }
+        counts
+    };
+    let remaining = successes(other);
+    successes(history).iter().any(|(f, count)| *count > 1 && !remaining.contains_key(f))
 }
 
 /// Returns the items of a list, or else the value alone.
