@@ -35,6 +35,7 @@ pub(super) fn parse<'a, T>(
 
     while let Some(byte) = reader.skip_to_next()? {
         let at = reader.at();
+        progress.at = at;
         progress.state = match (progress.state, byte) {
             (Position::Start, b'[' | b'(') => {
                 reader.advance();

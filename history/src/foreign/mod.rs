@@ -185,19 +185,18 @@ impl<'a> ForeignReader<'a> {
 
 /// Tells a history about the marks and the unfinished lines of its files. `lines` has the line of each operation.
 fn add_remarks(remarks: Remarks, history: &mut History, lines: &[u64]) {
-    let Remarks { marks, open_lines, cut_line } = remarks;
-    if marks > 0 {
+    if remarks.marks > 0 {
         let why = "have no client and no function, and count as marks";
-        history.warnings.push(format!("{marks} of the lines {why}"));
+        history.warnings.push(format!("{} of the lines {why}", remarks.marks));
     }
-    if let Some(error) = cut_line {
+    if let Some(error) = remarks.cut_line {
         let why = "the last line has no newline: it may have been cut, and is left out";
         history.warnings.push(format!("{why} ({error})"));
         history.left_out = true;
         // Where the lines give the order, nothing can depend on the last one.
         history.guesses.extend((history.order == Order::Time).then_some(Guess::LostOperation));
     }
-    for last in open_lines {
+    for last in remarks.open_lines {
         let earlier = history.operations.iter().zip(lines).filter(|(_, line)| **line <= last);
         let operation = earlier.max_by_key(|(operation, line)| match history.order {
             Order::Position => operation.end.unwrap_or(operation.start),

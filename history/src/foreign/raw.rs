@@ -79,8 +79,8 @@ impl<'a> Cell<'a> {
         }
     }
 
-    fn is_null(&self) -> bool {
-        matches!(self, Self::Value(Value::Null))
+    fn is_empty(&self) -> bool {
+        matches!(self, Self::Value(Value::Null) | Self::Word(""))
     }
 
     /// Returns a string as it is, and any other value but null as JSON.
@@ -88,7 +88,7 @@ impl<'a> Cell<'a> {
     fn into_text<T>(self, convert: impl FnOnce(&str) -> T) -> Option<T> {
         match self.as_str() {
             Some(text) => Some(convert(text)),
-            None if self.is_null() => None,
+            None if self.is_empty() => None,
             None => Some(with_key_text(&self.into_value(), convert)),
         }
     }
@@ -130,6 +130,8 @@ impl<'a> EventFields<'a> {
             "f" => &mut self.f,
             "key" if !is_named => &mut self.key,
             "value" => &mut self.value,
+            // The caller may name a second field for errors. The first one that is filled counts.
+            "error" if self.error.is_some() || cell.is_empty() => return Ok(()),
             "error" => &mut self.error,
             "ignore" => return Ok(()),
             "key" => {
@@ -170,7 +172,7 @@ impl<'a> EventFields<'a> {
             None => return Err(format!("an operation needs :type, {KINDS}")),
         };
         let f = self.f.take().or_else(|| self.take_rare("op").map(Cell::Value));
-        let f = match f.filter(|cell| !cell.is_null()) {
+        let f = match f.filter(|cell| !cell.is_empty()) {
             Some(cell) if cell.as_str().is_none() => {
                 return Err(format!(":f is {}, expected a name", shown(cell)));
             }
@@ -221,7 +223,6 @@ impl<'a> EventFields<'a> {
     }
 
     /// Returns how a completion ended that its type calls ok, by the same words as for a record. Finds its answer.
-    #[inline]
     fn outcome(
         &mut self,
         f: &str,

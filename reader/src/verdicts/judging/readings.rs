@@ -35,8 +35,14 @@ enum Trial {
 pub(super) fn review(check: &mut Check, recorded: &CheckInput, options: &CheckOptions) {
     let verdict = check.verdict();
     let history = &recorded.history;
-    if verdict == Verdict::Valid && history.left_out {
-        let text = format!("{}, but the last line was not judged", check.message);
+    // An undecided run gets no further doubt, because a suspicious one would prevent its restart.
+    let may_hide_violation =
+        verdict == Verdict::Valid || verdict == Verdict::Unknown && recorded.plan.is_none();
+    if history.left_out && may_hide_violation {
+        let text = match verdict {
+            Verdict::Valid => format!("{}, but the last line was not judged", check.message),
+            _ => "the last line was not judged".to_owned(),
+        };
         let remedy = "if that line is complete, end it with a newline";
         return check.add_doubt(Doubt::suspicious(text, remedy));
     }
