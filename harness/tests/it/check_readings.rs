@@ -169,6 +169,8 @@ fn an_unfinished_last_line_decides_nothing() {
         (txt("0 :ok :read 1"), UNKNOWN, "the answer may be 10"),
         (txt("0 :ok :read 10"), VALID, "only the newline is missing"),
         (txt("0 :ok :read 1\n0 :inv"), INVALID, "no event can depend on a later one"),
+        ("w 0 12\n===\nr 0 1".to_owned(), UNKNOWN, "the answer may be 12"),
+        ("w 0 22\n===\nr 0 1".to_owned(), INVALID, "no written value begins with 1"),
         (cut(&records), UNKNOWN, "the last record was not judged"),
         (cut(&events), UNKNOWN, "the last event was not judged"),
         (cut(&edn), UNKNOWN, "the last event was not judged"),

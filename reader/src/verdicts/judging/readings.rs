@@ -218,6 +218,10 @@ fn forget_outcomes(history: &mut History, index: u64) {
     let Some(cut) = history.operations.iter().find(|operation| operation.index == index) else {
         return;
     };
+    if ends_in_whole_number(cut, history) {
+        return;
+    }
+
     let may_be_seen = history.order == Order::Time && cut.f != "read";
     let start = cut.start;
     for operation in &mut history.operations {
@@ -227,6 +231,19 @@ fn forget_outcomes(history: &mut History, index: u64) {
             operation.outcome = Outcome::Info { index: None, time: None, error: None };
         }
     }
+}
+
+/// Returns whether `last` is a transaction without times, whose last value is the start of no other value. AWDIT's
+/// files end in such a value without a newline, and a longer one could not explain any read.
+fn ends_in_whole_number(last: &Operation, history: &History) -> bool {
+    let values = |operation: &Operation| {
+        let steps = answer(operation).map_or(&[][..], items);
+        Vec::from_iter(steps.iter().map(|step| step[2].to_string()))
+    };
+    let has_no_times = last.f == "txn" && last.end == Some(0);
+    let Some(digits) = values(last).pop().filter(|_| has_no_times) else { return false };
+    let mut all = history.operations.iter().flat_map(values);
+    !all.any(|value| value != digits && value.starts_with(&digits))
 }
 
 fn answer(operation: &Operation) -> Option<&Value> {
