@@ -292,7 +292,9 @@ mod tests {
         );
 
         let said = std::fs::read(folder.path().join("log")).unwrap();
-        assert_eq!(said.len(), LOG_LIMIT_BYTES + LOG_IS_FULL.len());
+        // If this process knows a secret, the last 16 bytes are dropped, because they may begin it.
+        let dropped = (LOG_LIMIT_BYTES + LOG_IS_FULL.len()).checked_sub(said.len());
+        assert!(matches!(dropped, Some(0 | 16)), "{dropped:?}");
         assert!(said.ends_with(LOG_IS_FULL));
     }
 
