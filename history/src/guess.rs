@@ -15,7 +15,8 @@ pub enum Guess {
         /// Whether the meaning only withdraws evidence, so that it cannot make a valid history invalid.
         only_excuses: bool,
     },
-    /// Only reads got these errors, and none is a timeout. The reads count as unanswered, but may have found nothing.
+    /// Only reads got these errors, and none is about a timeout or a connection. The reads count as unanswered,
+    /// but may have found nothing.
     ReadErrors(Vec<String>),
     /// The last line has no newline. It was read as the operation with this index, but may have gone on.
     LastLine(u64),

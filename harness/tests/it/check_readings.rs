@@ -39,6 +39,21 @@ fn forms(operations: &Value) -> [(&'static str, String); 3] {
     [("records", records), ("events", events), ("edn", edn)]
 }
 
+/// Returns a `call` and a `return` for each function. The `return` has the given fields.
+fn calls(operations: &[(&str, Value)]) -> String {
+    let mut text = String::new();
+    for (process, (f, fields)) in operations.iter().enumerate() {
+        let argument = if *f == "read" { Value::Null } else { fields["value"].clone() };
+        let call = json!({"process": process, "type": "call", "f": f, "value": argument});
+        let mut completion = json!({"process": process, "type": "return", "f": f});
+        for (name, value) in fields.as_object().unwrap() {
+            completion[name] = value.clone();
+        }
+        text += &format!("{call}\n{completion}\n");
+    }
+    text
+}
+
 /// Returns the write of 1, the write of 2 and a read of `answer`, whose field `name` has these values.
 fn with_field(name: &str, values: Value, answer: Value) -> Value {
     json!([
@@ -75,6 +90,7 @@ fn an_ignored_field_decides_nothing() {
         (json!(["top", "low", "top"]), 1, "--field key=x", VALID, INVALID),
         // The read is stale, unless the second write may not have happened.
         (json!(["ok", "timeout", "done"]), 1, "--field status=x", VALID, INVALID),
+        (json!(["Yes", "No", "Yes"]), 1, "--field status=x", VALID, INVALID),
         (json!([200, 503, 204]), 1, "--field error=x", VALID, INVALID),
         // The read is fresh, unless it shows an aborted write.
         (json!(["ok", "aborted", "done"]), 2, "--field status=x", INVALID, VALID),
@@ -103,6 +119,7 @@ fn a_harmless_field_changes_no_verdict() {
         ("revision", json!(["r1", "r2", null]), "every write has it, so it is no error"),
         ("node", json!(["a", "b", "a"]), "a node is no key"),
         ("latency_ms", json!([3, 7, 3]), "nor is a latency"),
+        ("node_id", json!([1, 2, 1]), "nor is the number of a node"),
     ] {
         for (answer, code) in [(1, INVALID), (2, VALID)] {
             for (_, text) in forms(&with_field(name, values.clone(), json!(answer))) {
@@ -146,9 +163,109 @@ fn an_error_that_only_reads_get_decides_nothing() {
 
     for (rest, why) in [
         (&[failing("read", "i/o timeout")][..], "a timeout is no answer"),
+        (&[failing("read", "connection reset by peer")], "nor is a lost connection"),
         (&[failing("read", "refused"), failing("write", "refused")], "a write gets the error too"),
     ] {
         after_a_write(rest).iter().for_each(|text| has_verdict(text, VALID, why));
+    }
+}
+
+#[test]
+fn an_error_of_an_event_may_be_in_several_places() {
+    for field in ["err", "exception", "value"] {
+        let missing = json!({"type": "fail", field: "Missing"});
+        let text = calls(&[
+            ("write", json!({"value": 4})),
+            ("read", json!({"value": 4})),
+            ("read", missing),
+        ]);
+        is_settled_by(&text, [("--absent Missing", INVALID), ("--absent null", VALID)]);
+    }
+}
+
+#[test]
+fn a_completion_is_read_like_a_record() {
+    let write = |value: u64| ("write", json!({"value": value, "ok": true}));
+    let read = |value: u64| ("read", json!({"value": value}));
+    let swap = ("cas", json!({"value": [4, 5], "swapped": true}));
+    for (second, last, code, why) in [
+        (("write", json!({"value": 5})), read(4), VALID, "`ok` is omitted, so it is false"),
+        (
+            ("write", json!({"value": 5, "ok": true, "err": "busy"})),
+            read(4),
+            VALID,
+            "it has an error",
+        ),
+        (("write", json!({"value": 5, "result": "timeout"})), read(4), VALID, "it timed out"),
+        (swap, ("cas", json!({"value": [4, 6]})), VALID, "the second cas did not swap"),
+        (read(4), ("read", json!({"value": 0, "found": false})), INVALID, "the write is lost"),
+        (
+            read(4),
+            ("read", json!({"type": "ok", "value": null, "result": 4})),
+            INVALID,
+            "the value counts",
+        ),
+        (
+            ("cas", json!({"type": "ok", "value": [4, 5], "result": false})),
+            read(5),
+            VALID,
+            "the type says that the cas swapped",
+        ),
+    ] {
+        has_verdict(&calls(&[write(4), second, last]), code, why);
+    }
+}
+
+#[test]
+fn a_flag_may_deny_every_cas() {
+    let cas = |from: u64| ("cas", json!({"value": [from, 9], "took": false}));
+    let text =
+        calls(&[("write", json!({"value": 4})), cas(7), cas(8), ("read", json!({"value": 4}))]);
+    is_settled_by(&text, [("--field status=took", VALID), ("--field ignore=took", INVALID)]);
+}
+
+#[test]
+fn an_omitted_key_is_the_empty_key() {
+    for (answer, code, why) in
+        [(1, VALID, "2 went to another key"), (2, INVALID, "nobody wrote 2 there")]
+    {
+        let operations = json!([
+            {"f": "write", "value": 1},
+            {"f": "write", "key": "k", "value": 2},
+            {"f": "read", "key": "k", "value": 2},
+            {"f": "read", "value": answer},
+        ]);
+        forms(&operations)[..2].iter().for_each(|(_, text)| has_verdict(text, code, why));
+    }
+}
+
+#[test]
+fn a_time_may_be_equal_or_missing() {
+    // By the lines, the read follows the second write. By the times, it need not.
+    for times in [json!([1, 2, 3, 4, 4, 5]), json!([null, 1, 6, 7, 3, 4])] {
+        let [_, (_, events), _] = forms(&with_field("x", json!([]), json!(1)));
+        let lines = events.lines().zip(times.as_array().unwrap());
+        let text =
+            String::from_iter(lines.map(|(line, time)| {
+                line.replacen('{', &format!("{{\"elapsed\":{time},"), 1) + "\n"
+            }));
+        is_settled_by(
+            &text,
+            [("--field time=elapsed", VALID), ("--field ignore=elapsed", INVALID)],
+        );
+    }
+}
+
+#[test]
+fn a_folder_is_not_judged_by_a_part_of_its_history() {
+    let [_, (_, events), _] = forms(&with_field("x", json!([]), json!(2)));
+    for (other, is_judged) in
+        [("second.jsonl", false), ("results.jsonl", true), ("jepsen.log", true)]
+    {
+        let place = Place::new();
+        place.file("run/first.jsonl", &events);
+        place.file(&format!("run/{other}"), "connecting\n");
+        assert_eq!(place.harness("check run").code == VALID, is_judged, "beside {other}");
     }
 }
 

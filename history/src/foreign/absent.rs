@@ -2,8 +2,9 @@
 //! a word.
 
 use super::ForeignOptions;
+use super::fields::folded;
 use super::status::{Status, is_lookup, is_query, written};
-use crate::{Guess, History, Outcome, key_text};
+use crate::{Guess, History, Operation, Outcome, key_text};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ impl ForeignOptions {
     }
 }
 
-/// Returns the errors that only reads and dequeues got, without the timeouts.
+/// Returns the errors that only reads and dequeues got, without those about a timeout or a connection.
 pub(super) fn read_errors(history: &History) -> Option<Guess> {
     let mut of_reads = BTreeSet::new();
     let mut of_others = BTreeSet::new();
@@ -30,10 +31,24 @@ pub(super) fn read_errors(history: &History) -> Option<Guess> {
             }
         }
     }
-    let errors =
-        of_reads.difference(&of_others).filter(|it| Status::of_error(it) != Status::Unknown);
+    let may_be_answer = |error: &&&str| {
+        let is_of_connection = ["connect", "connre"].iter().any(|it| folded(error).contains(it));
+        !is_of_connection && Status::of_error(error) != Status::Unknown
+    };
+    let errors = of_reads.difference(&of_others).filter(may_be_answer);
     let errors = Vec::from_iter(errors.map(ToString::to_string));
     (!errors.is_empty()).then_some(Guess::ReadErrors(errors))
+}
+
+/// Gives the empty key to the accesses that leave theirs out, if others have one. Returns the position of the first.
+pub(super) fn fill_keys(operations: &mut [Operation]) -> Option<usize> {
+    let is_access = |it: &Operation| matches!(&*it.f, "read" | "write" | "cas" | "delete");
+    operations.iter().find(|it| it.key.is_some() && is_access(it))?;
+    let first = operations.iter().position(|it| it.key.is_none() && is_access(it))?;
+    for operation in operations.iter_mut().filter(|it| is_access(it)) {
+        operation.key.get_or_insert_with(|| "".into());
+    }
+    Some(first)
 }
 
 /// Fails unless a read that leaves out its answer has found nothing. Go's `omitempty` also leaves out 0, `""` and false.

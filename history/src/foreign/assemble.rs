@@ -24,9 +24,9 @@ use super::{
     ForeignOptions, Format, absent, completions, jepsen, json, log, sessions, times, txt, workload,
 };
 use crate::pairing::{BorrowedEvent, Pairing};
-use crate::{Header, History, HistoryError, Kind, Operation, Order, Process};
+use crate::{Header, History, HistoryError, Kind, Name, Operation, Order, Outcome, Process};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// The argument that marks a final read, which must observe every acknowledged change.
 pub(super) const FINAL: &str = "final";
@@ -51,6 +51,10 @@ pub(super) struct Events {
     ignored: IgnoredFields,
     /// The first ok read that leaves out its answer.
     first_omission: Option<Place>,
+    /// The indexes of the completions that have a flag for their success.
+    flagged: HashSet<u64>,
+    /// Whether that flag is always true, for each function that has it.
+    is_always_true: HashMap<Name, bool>,
     warnings: Vec<String>,
     pairing: Pairing,
     /// How many events are paired, and the index of the last one.
@@ -158,7 +162,7 @@ impl Events {
         }
 
         self.has_invocations = true;
-        self.ignored.add_request(&event.ignored, !is_lookup(f));
+        self.ignored.add_request(&event.ignored, event.f.as_deref().unwrap_or("txn"));
         match event.value.as_array().map(Vec::as_slice) {
             Some([key, Value::Null]) if !key.is_null() && WITHOUT_ARGUMENT.contains(&f) => {
                 Err(HistoryError::Pair { line: event.line, function: f.to_owned() })
@@ -192,6 +196,11 @@ impl Events {
                 (Process::Client(process), event.kind, event.f.as_deref().unwrap_or("txn"))
             }
         };
+
+        if let Some(success) = event.success {
+            self.flagged.insert(index);
+            *self.is_always_true.entry(f.into()).or_insert(true) &= success;
+        }
 
         // A completion need not repeat the key.
         let mut key = event.key;
@@ -263,16 +272,19 @@ impl Events {
     }
 
     /// Sorts the events that still wait, and chooses the order of the history.
-    fn sort(&mut self, is_joined: bool) -> Result<(), HistoryError> {
+    fn sort(&mut self, options: &ForeignOptions) -> Result<(), HistoryError> {
         let events = &mut self.waiting;
         let has_clients = || events.iter().any(|event| event.process != RecordedProcess::Nemesis);
         let order = if !self.has_invocations && has_clients() {
             completions::add_invocations(events)?;
             self.warnings.push(completions::WARNING.to_owned());
             Order::Time
-        } else if is_joined {
+        } else if options.is_joined {
             times::merge(events)?
         } else if self.may_sort {
+            if is_named(&options.fields, "time") {
+                times::fill(events, &mut self.warnings)?;
+            }
             times::order(events, &mut self.warnings)
         } else {
             return Ok(());
@@ -288,7 +300,7 @@ impl Events {
         options: &ForeignOptions,
     ) -> Result<(History, Vec<u64>), HistoryError> {
         let format = self.format;
-        self.sort(options.is_joined)?;
+        self.sort(options)?;
         self.pair_waiting()?;
         if self.paired == 0 {
             let problem = format!("there is no operation in this history of format {format}");
@@ -298,6 +310,20 @@ impl Events {
         let mut history = History::paired(Header::new(""), self.pairing.order(), self.pairing);
         history.warnings = self.warnings;
         let operations = &mut history.operations;
+        let has_named_key = is_named(&options.fields, "key");
+        if has_named_key && operations.iter().all(|it| it.key.is_none()) {
+            return Err(Place::START.refuse("no operation has the field that `--field key` names"));
+        }
+        // For a model, an operation without a key may concern all keys.
+        if has_named_key || format == Format::Elle && !options.has_model() {
+            absent::fill_keys(operations);
+        }
+        for operation in operations.iter_mut() {
+            if self.is_always_true.get(&operation.f) == Some(&true) {
+                deny_unflagged(operation, &self.flagged, options);
+                self.needs_new_numbers |= operation.end.is_none();
+            }
+        }
         let name = workload::name(operations, &self.lines, !self.final_reads.is_empty(), options)?;
 
         let reused = if self.needs_new_numbers { renumber(operations) } else { 0 };
@@ -335,6 +361,21 @@ impl Events {
             _ => {}
         }
         Ok((history, self.lines))
+    }
+}
+
+/// Treats a success without the flag of its function as if the flag were false, which Go's `omitempty` leaves out.
+fn deny_unflagged(operation: &mut Operation, flagged: &HashSet<u64>, options: &ForeignOptions) {
+    let Outcome::Ok { index, time, .. } = operation.outcome else { return };
+    if flagged.contains(&index) || is_lookup(&operation.f) && options.means_absent("false") {
+        return;
+    }
+    let error = Some("false".into());
+    if operation.f == "cas" {
+        operation.outcome = Outcome::Fail { index, time, error };
+    } else {
+        operation.outcome = Outcome::Info { index: Some(index), time: Some(time), error };
+        operation.end = None;
     }
 }
 

@@ -3,9 +3,9 @@
 //! Events and records share this treatment. A meaning that fits is only a [`Guess`]: it decides nothing here.
 
 use super::clock;
-use super::fields::folded;
+use super::fields::{Field, Title, folded};
 use super::scalar::listed;
-use super::status::{Status, error_text, is_zero, observed};
+use super::status::{Status, error_text, is_query, is_zero, observed, truth};
 use crate::{Guess, History, Meaning};
 use serde_json::Value;
 use smol_str::SmolStr;
@@ -17,8 +17,8 @@ pub(super) type Cells = Vec<(SmolStr, Value)>;
 /// How many distinct values of a field are remembered.
 const REMEMBERED_VALUES: usize = 10_000;
 
-/// Fields that begin so say where or how fast an operation ran, and have no other meaning.
-const CIRCUMSTANCES: [&str; 4] = ["node", "latency", "duration", "elapsed"];
+/// A field with more values than this, each a word that never repeats, holds identifiers.
+const FEW_VALUES: usize = 8;
 
 #[derive(Default)]
 pub(super) struct IgnoredFields {
@@ -49,11 +49,13 @@ struct Column {
     times: usize,
     last_time: Option<i128>,
     goes_back: bool,
+    /// How many times equal the one before.
+    ties: usize,
 }
 
 impl IgnoredFields {
     /// Notes the fields of an invocation or a record.
-    pub(super) fn add_request(&mut self, cells: &Cells, is_update: bool) {
+    pub(super) fn add_request(&mut self, cells: &Cells, f: &str) {
         self.requests += 1;
         for (name, value) in cells {
             let column = self.columns.entry(name.clone()).or_default();
@@ -61,7 +63,8 @@ impl IgnoredFields {
                 continue;
             }
             column.requests += 1;
-            column.is_in_update |= is_update;
+            // A transaction names its keys itself.
+            column.is_in_update |= !is_query(f) && f != "txn";
             if column.distinct.len() < REMEMBERED_VALUES {
                 column.has_repeats |= !column.distinct.insert(value.clone());
             }
@@ -77,7 +80,7 @@ impl IgnoredFields {
                 column.distinct.len() < REMEMBERED_VALUES && !column.distinct.contains(value);
             column.has_data |= !is_zero(value);
             column.has_text |= value.is_string() || value.is_object();
-            column.falses += usize::from(*value == false || *value == "false");
+            column.falses += usize::from(!value.is_number() && truth(value) == Some(false));
 
             let word = value.as_str().and_then(Status::of_word);
             column.errors += usize::from(word != Some(Status::Ok) && error_text(value).is_some());
@@ -90,11 +93,10 @@ impl IgnoredFields {
     pub(super) fn add_untimed_event(&mut self, cells: &Cells) {
         for (name, value) in cells {
             let column = self.columns.entry(name.clone()).or_default();
-            if column.times == self.untimed_events
-                && let Ok(time) = clock::parse(value, None)
-            {
+            if let Ok(time) = clock::parse(value, None) {
                 let time = Some(time.nanos(true));
                 column.goes_back |= time < column.last_time;
+                column.ties += usize::from(time == column.last_time);
                 column.last_time = time;
                 column.times += 1;
             }
@@ -125,21 +127,25 @@ impl IgnoredFields {
 
         let lacks_answers = history.operations.iter().filter_map(observed).all(is_zero);
         for (name, column) in &self.columns {
-            if CIRCUMSTANCES.iter().any(|word| folded(name).starts_with(word)) {
-                continue;
-            }
             let is_status = column.has_bad_word || (1..self.successes).contains(&column.falses);
             // Most operations succeed, so a number that is seldom 0 is no error.
             let most_errors = if column.has_text { self.successes } else { self.successes / 2 + 1 };
-            let is_time = column.times == self.untimed_events && column.changes;
+            let is_data = column.has_identifiers()
+                || Title::of_usual_name(name) == Some(Field::Output.into());
+            let is_error = (1..most_errors).contains(&column.errors) && !is_data;
+            // Only the completions have a duration, and they are at most half of the events.
+            let is_time = column.times > self.untimed_events / 2 && column.changes;
+            // A number that mostly stays the same, such as a term, is no clock.
+            let reorders = column.goes_back || (1..column.times / 2).contains(&column.ties);
 
             for (meaning, fits, only_excuses) in [
-                (Meaning::Key, column.is_in_update && column.makes_groups(self.requests), false),
-                (Meaning::Time, is_time && column.goes_back, false),
                 (Meaning::Status, is_status, !column.has_certain_word),
-                (Meaning::Error, (1..most_errors).contains(&column.errors), true),
+                (Meaning::Error, is_error, true),
+                (Meaning::Key, column.is_in_update && column.makes_groups(self.requests), false),
+                (Meaning::Time, is_time && reorders, !column.goes_back),
                 (Meaning::Answer, lacks_answers && column.has_data, false),
             ] {
+                let fits = fits && (meaning == Meaning::Time || !is_circumstance(name));
                 let guess =
                     || Guess::IgnoredField { name: name.to_string(), meaning, only_excuses };
                 history.guesses.extend(fits.then(guess));
@@ -148,7 +154,21 @@ impl IgnoredFields {
     }
 }
 
+/// Returns whether a name only says who ran an operation, where, or how fast.
+fn is_circumstance(name: &str) -> bool {
+    let name = folded(name);
+    let words = ["node", "latency", "duration", "elapsed"];
+    let rest = words.iter().find_map(|word| name.strip_prefix(word));
+    matches!(rest, Some("" | "id" | "name" | "ns" | "us" | "ms" | "s"))
+        || Title::of_usual_name(&name) == Some(Field::Client.into())
+}
+
 impl Column {
+    fn has_identifiers(&self) -> bool {
+        let is_word = |value: &Value| value.as_str().is_some_and(|text| !text.contains(' '));
+        !self.has_repeats && self.distinct.len() > FEW_VALUES && self.distinct.iter().all(is_word)
+    }
+
     /// Returns whether the field sorts the requests into groups. One that never changes, or never repeats, does not.
     fn makes_groups(&self, requests: usize) -> bool {
         // A line may have a field twice.

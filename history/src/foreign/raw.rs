@@ -1,24 +1,22 @@
 //! An event as another tool recorded it, before it is converted to an [`Event`](crate::Event).
 //!
 //! The formats differ in notation, but all have the same fields: a process, a type, a function and
-//! a value. As in a record, `client`, `op` and `result` can stand in for them. Other fields are ignored. An event that
+//! a value. As in a record, `client`, `op`, `result` and `err` can stand in for them. Other fields are ignored. An event that
 //! lacks a required field is refused, because the reader would have to guess the missing process or answer.
 
+use super::assemble::FINAL;
 use super::fields::{self, Field, FieldName, Title, event_name, is_named, join_key};
 use super::ignored::Cells;
 use super::scalar::shortened;
-use super::status::{Status, error_text, is_lookup, is_zero};
+use super::status::{Status, error_text, is_lookup, is_query, is_zero};
 use super::{ForeignOptions, Format, MISMATCH, json};
 use crate::name::{NameInterner, with_key_text};
 use crate::{Kind, Name, Nanos, normalize_numbers, sets};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
-/// The names of a field beside `value` that holds the answer.
-const ANSWERS: [&str; 3] = ["result", "output", "swapped"];
-
 /// The process of a recorded event.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum RecordedProcess {
     /// A client process, with the number under which it was recorded.
     Client(u64),
@@ -50,6 +48,8 @@ pub(super) struct RawEvent {
     pub(super) is_final: bool,
     /// Whether the event is an ok read that leaves out its answer.
     pub(super) omits_value: bool,
+    /// The truth value that says whether the operation succeeded, or whether a compare-and-set swapped.
+    pub(super) success: Option<bool>,
     pub(super) ignored: Cells,
 }
 
@@ -108,6 +108,8 @@ pub(super) struct EventFields<'a> {
     /// The fields that the caller names as the outcome, and as parts of the key.
     status: Option<Cell<'a>>,
     key_parts: Cells,
+    /// See [`RawEvent::success`].
+    success: Option<bool>,
     /// The fields that only some files have.
     rare: Cells,
 }
@@ -133,7 +135,7 @@ impl<'a> EventFields<'a> {
             // The caller may name a second field for errors. The first one that is filled counts.
             "error" if self.error.is_some() || cell.is_empty() => return Ok(()),
             "error" => &mut self.error,
-            "ignore" => return Ok(()),
+            "ignore" | "node" => return Ok(()),
             "key" => {
                 self.key_parts.push((name.into(), cell.into_value()));
                 return Ok(());
@@ -152,6 +154,14 @@ impl<'a> EventFields<'a> {
     #[inline]
     pub(super) fn take_rare(&mut self, name: &str) -> Option<Value> {
         let position = self.rare.iter().position(|(found, _)| found == name)?;
+        Some(self.rare.swap_remove(position).1)
+    }
+
+    /// Takes a field that has this meaning in a record, if its value fits.
+    fn take_usual(&mut self, field: Field, fits: fn(&Value) -> bool) -> Option<Value> {
+        let position = self.rare.iter().position(|(name, value)| {
+            fits(value) && Title::of_usual_name(name) == Some(field.into())
+        })?;
         Some(self.rare.swap_remove(position).1)
     }
 
@@ -180,10 +190,13 @@ impl<'a> EventFields<'a> {
         };
         let function = usual_function(f.as_deref().unwrap_or_default());
         let mut value = self.take_value(f.as_deref(), kind);
-        let error = self.error.take().map(Cell::into_value).unwrap_or_default();
+        let mut error = self.error.take().map(Cell::into_value);
+        if error.is_none() && is_neutral && kind != Kind::Invoke {
+            error = self.take_usual(Field::Error, |it| !it.is_null());
+        }
+        let mut error = error.unwrap_or_default();
         if kind == Kind::Ok {
-            let has_error = is_neutral || is_named(fields, "error");
-            kind = self.outcome(function, &mut value, error_text(&error).filter(|_| has_error))?;
+            kind = self.outcome(function, is_neutral, fields, &mut value, &mut error)?;
         }
 
         let process =
@@ -204,7 +217,7 @@ impl<'a> EventFields<'a> {
 
         // Times such as dates or fractional seconds are kept for `times` to convert.
         let time = self.time.take().map(Cell::into_value).unwrap_or_default();
-        self.rare.retain(|(name, value)| name != "node" && !value.is_null());
+        self.rare.retain(|(_, value)| !value.is_null());
         Ok(RawEvent {
             line: 0,
             index: self.index.take().and_then(|index| index.into_value().as_u64()),
@@ -218,28 +231,56 @@ impl<'a> EventFields<'a> {
             omits_value: value.is_none() && kind == Kind::Ok && function == "read",
             value: value.unwrap_or_default(),
             f,
+            success: self.success.take(),
             ignored: std::mem::take(&mut self.rare),
         })
     }
 
-    /// Returns how a completion ended that its type calls ok, by the same words as for a record. Finds its answer.
+    /// Returns how a completion ended that its type calls ok, by the same words as for a record. Finds its answer and
+    /// its error. Unless the type `is_neutral`, only a field that the caller names overrides the type or the value.
     fn outcome(
         &mut self,
         f: &str,
+        is_neutral: bool,
+        fields: &[FieldName],
         value: &mut Option<Value>,
-        error: Option<String>,
+        error: &mut Value,
     ) -> Result<Kind, String> {
-        let status = self.status.take().map(Cell::into_value).unwrap_or_default();
-        let status = Status::of_cell(&status)?.max(error.as_deref().map(Status::of_error));
-        let mut answer = || ANSWERS.into_iter().find_map(|name| self.take_rare(name));
+        let mut cell = self.status.take().map(Cell::into_value);
+        if is_neutral && cell.is_none() {
+            cell = self.take_usual(Field::Outcome, Value::is_boolean);
+        }
+        let cell = cell.unwrap_or_default();
+        self.success = cell.as_bool();
+        let text = error_text(error).filter(|_| is_neutral || is_named(fields, "error"));
+        let mut status = Status::of_cell(&cell)?.max(text.as_deref().map(Status::of_error));
+        // The status of a read may be all that it says about its error.
+        if text.is_none() && status == Some(Status::Error) {
+            *error = cell;
+        }
+
+        let has_output = is_neutral || value.is_none() || is_named(fields, "result");
+        if has_output && !is_query(f) {
+            let is_word = |it: &Value| it.as_str().and_then(Status::of_word).is_some();
+            let word = self.take_usual(Field::Output, is_word).unwrap_or_default();
+            status = status.max(Status::of_cell(&word)?);
+        }
         match status.unwrap_or(Status::Ok) {
-            Status::Ok
-                if f == "cas" && answer().as_ref().or(value.as_ref()) == Some(&json!(false)) =>
-            {
-                return Ok(Kind::Fail);
+            Status::Ok if f == "cas" => {
+                let mut swapped = self.take_usual(Field::Swapped, Value::is_boolean);
+                if has_output && swapped.is_none() {
+                    swapped = self.take_usual(Field::Output, Value::is_boolean);
+                }
+                let swapped = swapped.as_ref().or(value.as_ref()).and_then(Value::as_bool);
+                self.success = swapped.or(self.success);
+                return Ok(if swapped == Some(false) { Kind::Fail } else { Kind::Ok });
             }
             Status::Ok if is_lookup(f) && value.as_ref().is_none_or(is_zero) => {
-                *value = answer().or(value.take())
+                if self.take_usual(Field::Found, Value::is_boolean) == Some(json!(false)) {
+                    *value = Some(Value::Null);
+                } else if has_output {
+                    *value = self.take_usual(Field::Output, |_| true).or(value.take());
+                }
             }
             Status::Ok => {}
             Status::NotFound if is_lookup(f) => *value = Some(Value::Null),
@@ -302,6 +343,10 @@ impl RawEvent {
             // A completion need not repeat every part of its key.
             self.key.take_if(|_| has_named_key);
             let has_failed = self.kind != Kind::Ok && self.f.as_deref().is_some_and(is_lookup);
+            // Some clients put the error in place of the answer.
+            if has_failed && self.error.is_none() && self.value != FINAL {
+                self.error = self.value.as_str().map(|word| names.intern(word));
+            }
             if self.error.take_if(|error| has_failed && options.means_absent(error)).is_some() {
                 self.kind = Kind::Ok;
                 self.value = Value::Null;
@@ -309,8 +354,6 @@ impl RawEvent {
             Ok(self)
         } else if self.key.is_none() && format == Format::Porcupine {
             Err("an operation of this format needs :key".to_owned())
-        } else if self.key.is_none() && has_named_key {
-            Err("this operation lacks the field that `--field key` names".to_owned())
         } else {
             Ok(self)
         }

@@ -116,7 +116,8 @@ pub(super) fn flag(cell: Option<Value>) -> Result<Option<bool>, String> {
     })
 }
 
-fn truth(value: &Value) -> Option<bool> {
+/// Reads one of the ways to write true or false.
+pub(super) fn truth(value: &Value) -> Option<bool> {
     match value {
         Value::Bool(truth) => Some(*truth),
         Value::String(text) => match &*folded(text) {

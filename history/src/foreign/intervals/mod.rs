@@ -17,11 +17,12 @@ mod record;
 mod table;
 mod timing;
 
+use super::fields::is_named;
 use super::ignored::IgnoredFields;
 use super::scalar::unknown_fields;
 use super::source::Source;
 use super::text::Place;
-use super::{ForeignOptions, Format, absent, assemble, json, status, workload};
+use super::{ForeignOptions, Format, absent, assemble, json, workload};
 use crate::pairing::Pairing;
 use crate::{Header, History, HistoryError, Nanos, Operation, Order, Outcome};
 use answers::Refusal;
@@ -90,7 +91,7 @@ impl Records {
 
         let Extras { unknown, spelling } = extras.map(|extras| *extras).unwrap_or_default();
         self.spellings.extend(spelling.map(|spelling| (self.operations.len(), spelling)));
-        self.ignored.add_request(&unknown, !status::is_query(&operation.f));
+        self.ignored.add_request(&unknown, &operation.f);
         if operation.answer().is_some() {
             self.ignored.add_success(&unknown);
         }
@@ -111,7 +112,7 @@ impl Records {
         let mut history = History::paired(Header::new(""), Order::Time, Pairing::default());
         history.operations = std::mem::take(&mut self.operations);
         let mut lines = Vec::from_iter(history.operations.iter().map(|it| it.index));
-        self.check_fields(&history.operations, options).map_err(|it| refuse(&lines, it))?;
+        self.check_fields(&mut history.operations, options).map_err(|it| refuse(&lines, it))?;
         self.settle_records(&mut history, options).map_err(|it| refuse(&lines, it))?;
 
         let operations = &mut history.operations;
@@ -134,10 +135,11 @@ impl Records {
         Ok((history, lines))
     }
 
-    /// Fails if the ends or a key are missing, or if an ignored field may be an argument that a model needs.
+    /// Fills in omitted keys. Fails if the ends are missing, if a table lacks a key, or if an ignored field may be an
+    /// argument that a model needs.
     fn check_fields(
         &self,
-        operations: &[Operation],
+        operations: &mut [Operation],
         options: &ForeignOptions,
     ) -> Result<(), Refusal> {
         if self.intervals.iter().all(|interval| interval.end.is_none()) {
@@ -146,10 +148,10 @@ impl Records {
             return Err((0, problem.to_owned() + &unknown_fields(&self.ignored.names())));
         }
 
-        let is_access = |it: &Operation| matches!(&*it.f, "read" | "write" | "cas" | "delete");
-        let find =
-            |has_key| operations.iter().position(|it| it.key.is_some() == has_key && is_access(it));
-        if let (Some(at), Some(_)) = (find(false), find(true)) {
+        // For a model, an operation without a key may concern all keys.
+        let needs_keys =
+            (self.has_table || options.has_model()) && !is_named(&options.fields, "key");
+        if let Some(at) = absent::fill_keys(operations).filter(|_| needs_keys) {
             return Err((at, "this operation has no key, and others have one; fill it in".into()));
         }
 

@@ -86,7 +86,7 @@ pub(super) fn parse(
         rows.next_row(&mut cells)?;
         // Files that were joined repeat their titles.
         let texts = || cells.iter().map(|cell| &*cell.text);
-        if matches!(&cells[..], [only] if only.text.starts_with('#')) {
+        if cells[0].text.starts_with('#') && cells.len() <= columns.names.len() / 2 {
             progress.items.push((at, None));
         } else if !texts().all(str::is_empty) && !texts().eq(&columns.names) {
             let call =

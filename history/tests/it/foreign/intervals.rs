@@ -316,7 +316,7 @@ fn what_could_be_misread_is_refused_with_its_line() {
             "keep only the field that says whether it swapped",
         ),
         (
-            r#"[{"op":"w","v":1,"k":1,"call":1,"end":2},{"op":"w","v":1,"call":1,"end":2}]"#,
+            r#"[{"op":"w","v":1,"call":1,"end":2},{"op":"cas","v":[1,2],"call":1,"end":2}]"#,
             "record 2",
         ),
         (r#"{"a":[{"op":"w","v":1,"end":2,"call":1}],"b":[{"op":"w","end":2}]}"#, "a second array"),

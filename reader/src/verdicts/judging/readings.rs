@@ -18,8 +18,6 @@ use std::path::Path;
 const COMBINED_GUESSES: usize = 4;
 /// A longer history is not valid by chance with its keys mixed up or its answers dropped.
 const SHORT_HISTORY: usize = 1000;
-/// How many errors a hint names.
-const NAMED_ERRORS: usize = 8;
 
 /// What the other reading of some guesses gives.
 enum Trial {
@@ -108,7 +106,7 @@ fn try_reading(
     limits: &ReadLimits<'_>,
 ) -> Trial {
     let options = with_flags(limits.options, guesses);
-    let mut history = match read_again(guesses, recorded, &limits.with_options(&options)) {
+    let mut history = match read_again(guesses, verdict, recorded, &limits.with_options(&options)) {
         Ok(history) => history,
         Err(trial) => return trial,
     };
@@ -125,7 +123,12 @@ fn try_reading(
     // What every success of a function has, such as the revision of a write, is no error.
     let excuses = |guess: &&Guess| matches!(guess, Guess::IgnoredField { only_excuses: true, .. });
     let withdraws_answers = guesses.iter().any(excuses);
-    if withdraws_answers && silences_a_function(&recorded.history, &history) {
+    // Every compare-and-set may fail, though.
+    let silenced = silenced_functions(&recorded.history, &history);
+    let has_status = guesses
+        .iter()
+        .any(|guess| matches!(guess, Guess::IgnoredField { meaning: Meaning::Status, .. }));
+    if withdraws_answers && silenced.iter().any(|f| *f != "cas" || !has_status) {
         return Trial::Same;
     }
 
@@ -139,7 +142,10 @@ fn try_reading(
     let Ok((check, _)) = judged else { return Trial::Same };
 
     let lacks_evidence = check.doubts.iter().any(|doubt| doubt.subject().is_some());
-    if check.verdict() == verdict || withdraws_answers && lacks_evidence {
+    // Only a violation casts doubt on a valid history, unless the time ran out before one could be found.
+    let accuses_nobody =
+        verdict == Verdict::Valid && check.verdict() == Verdict::Unknown && limits.halt().is_none();
+    if check.verdict() == verdict || accuses_nobody || withdraws_answers && lacks_evidence {
         return Trial::Same;
     }
     Trial::Changed(check.verdict())
@@ -168,6 +174,7 @@ fn with_flags(options: &CheckOptions, guesses: &[&Guess]) -> CheckOptions {
 /// Returns the history under the other reading, or else the result of the trial. `limits` have the flags of that reading.
 fn read_again(
     guesses: &[&Guess],
+    verdict: Verdict,
     recorded: &CheckInput,
     limits: &ReadLimits<'_>,
 ) -> Result<History, Trial> {
@@ -176,7 +183,7 @@ fn read_again(
     }
     let has_flags = guesses.iter().any(|guess| !matches!(guess, Guess::LastLine(_)));
     let mut history = if has_flags {
-        read_with_flags(guesses, recorded, limits)?
+        read_with_flags(guesses, verdict, recorded, limits)?
     } else {
         recorded.history.clone()
     };
@@ -194,6 +201,7 @@ fn read_again(
 
 fn read_with_flags(
     guesses: &[&Guess],
+    verdict: Verdict,
     recorded: &CheckInput,
     limits: &ReadLimits<'_>,
 ) -> Result<History, Trial> {
@@ -202,11 +210,16 @@ fn read_with_flags(
     };
     let limits = limits.with_pipes(&origin.pipes);
     input::read(&origin.path, &limits).map_err(|failure| {
-        // A word such as `aborted` is an outcome, even if other words of its field are not understood.
-        let is_status = matches!(guesses, [Guess::IgnoredField { meaning: Meaning::Status, .. }]);
+        let may_hold = match guesses {
+            // A word such as `aborted` is an outcome, even if other words of its field are not understood.
+            [Guess::IgnoredField { meaning: Meaning::Status, .. }] => true,
+            [Guess::IgnoredField { meaning: Meaning::Key, .. }] => verdict == Verdict::Invalid,
+            // The file contradicts the reading, as with an end before its start, or an error beside the status `ok`.
+            _ => false,
+        };
         match limits.halt() {
             Some(halt) => Trial::Untried(super::why_unread(limits.options, halt, "").0),
-            None if is_status => Trial::Untried(failure.message),
+            None if may_hold => Trial::Untried(failure.message),
             None => Trial::Same,
         }
     })
@@ -253,8 +266,8 @@ fn answer(operation: &Operation) -> Option<&Value> {
     }
 }
 
-/// Returns whether a function that succeeded several times never succeeds in the `other` reading.
-fn silences_a_function(history: &History, other: &History) -> bool {
+/// Returns the functions that succeeded several times, and never succeed in the `other` reading.
+fn silenced_functions(history: &History, other: &History) -> Vec<String> {
     let successes = |history: &History| {
         let mut counts = BTreeMap::new();
         for operation in history.operations.iter().filter(|operation| answer(operation).is_some()) {
@@ -263,7 +276,9 @@ fn silences_a_function(history: &History, other: &History) -> bool {
         counts
     };
     let remaining = successes(other);
-    successes(history).iter().any(|(f, count)| *count > 1 && !remaining.contains_key(f))
+    let mut silenced = successes(history);
+    silenced.retain(|f, count| *count > 1 && !remaining.contains_key(f));
+    silenced.keys().map(|f| f.as_str().to_owned()).collect()
 }
 
 /// Returns the items of a list, or else the value alone.
@@ -365,7 +380,7 @@ fn choosing_flags(guess: &Guess) -> Vec<String> {
                 let separator = if error.starts_with('-') { '=' } else { ' ' };
                 format!("--absent{separator}{}", shell_word(error))
             };
-            errors.iter().take(NAMED_ERRORS).map(flag).collect()
+            errors.iter().map(flag).collect()
         }
         Guess::LastLine(_) | Guess::LostOperation => Vec::new(),
     }
