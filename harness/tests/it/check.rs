@@ -57,14 +57,14 @@ fn a_history_that_shows_too_little_is_untested_and_not_suspicious() {
         (r#""workload":"ordered-broadcast""#, "broadcast", "1"),
         (r#""workload":"queue","consistency":"at-least-once""#, "enqueue", "1"),
         (r#""workload":"watch""#, "write", "1"),
-        (r#""workload":"lock""#, "grant", "1000"),
+        (r#""workload":"lock""#, "grant", r#"{"ttl_ms":1000}"#),
     ] {
         // The only operation times out.
         let event = |index, kind| {
             let fields = format!(r#""process":0,"key":"a","f":"{f}","value":{value}"#);
             format!(r#"{{"index":{index},"time":{index},"type":"{kind}",{fields}}}"#)
         };
-        let lines = [format!(r#"{{"history":1,{header}}}"#), event(0, "invoke"), event(1, "info")];
+        let lines = [format!(r#"{{"history":2,{header}}}"#), event(0, "invoke"), event(1, "info")];
         place.file("h.jsonl", lines.join("\n") + "\n");
 
         let left = place.harness("check h.jsonl --json");

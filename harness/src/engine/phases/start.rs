@@ -66,9 +66,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
 
     let raft = RaftWatch::new(options.fail_fast);
-    let claims = &settings.system.profile().faults;
-    let start_log = || CallLog::start(claims.raft.clone(), folder, clock, raft.listener());
-    let calls = claims.has_grpc_peers.then(start_log).transpose()?;
+    let calls = call_log(&*settings.system, folder, clock, &raft)?;
     settings.calls = calls.as_ref().map(|calls| Arc::clone(&calls.watch));
     let call_watch = settings.calls.clone();
 
@@ -144,6 +142,18 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     };
     run.emit(deployed(&run.nodes));
     Ok(run)
+}
+
+/// Starts the record of the calls between nodes, if they call each other by gRPC.
+fn call_log(
+    system: &dyn System,
+    folder: &RunFolder,
+    clock: RunClock,
+    raft: &RaftWatch,
+) -> Result<Option<CallLog>, Failure> {
+    let claims = &system.profile().faults;
+    let start = || CallLog::start(claims.raft.clone(), folder, clock, raft.listener());
+    Ok(claims.has_grpc_peers.then(start).transpose()?)
 }
 
 /// Starts the history, on the clock of `settings`.
