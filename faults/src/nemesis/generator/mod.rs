@@ -133,7 +133,7 @@ impl<'a> Generator<'a> {
             owed + self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count() / 2;
         let is_short = left < (TIME_PER_CLASS + self.failover.assumed()) * MARGIN * owed as u32;
         let mut weights =
-            Vec::from_iter((0..self.table.len()).map(|place| self.weight(place, is_short)));
+            Vec::from_iter((0..self.table.len()).map(|place| self.weight(place, is_short, left)));
 
         while weights.iter().any(|weight| *weight > 0) {
             let place = self.random.weighted_index(weights.iter().copied());
@@ -185,7 +185,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Returns the weight of a row for the next draw. `is_short` says that the time is short for what the run owes.
-    fn weight(&self, place: usize, is_short: bool) -> u64 {
+    fn weight(&self, place: usize, is_short: bool, left: Duration) -> u64 {
         let row = &self.table[place];
         let is_first_failover =
             self.table.iter().position(|row| row.recipe.name == Round::FAILOVER) == Some(place);
@@ -197,10 +197,13 @@ impl<'a> Generator<'a> {
         }
 
         // No other round shows what these two do, and a short run would seldom draw them.
-        if is_short
-            && [Round::OUTAGE, recipes::FOLLOWER_CUT].contains(&row.recipe.name)
-            && !row.is_played
-        {
+        let is_due = match row.recipe.name {
+            // The claim `durable` needs this round, and a slow restart may use up the end of the run.
+            Round::OUTAGE => is_short || left < self.kinds[row.kind].work / 2,
+            recipes::FOLLOWER_CUT => is_short,
+            _ => false,
+        };
+        if is_due && !row.is_played {
             return NEXT;
         }
 

@@ -103,6 +103,15 @@ fn the_default_faults_test_the_claim_durable() {
 }
 
 #[test]
+fn all_nodes_crash_early_enough_for_a_fixed_time() {
+    for seed in 1..=8 {
+        let system = Simulation::of_file(DURABLE_PROCESSES).restarting_in(Duration::from_secs(2));
+        let run = system.run(&format!("--time 20s --seed {seed}"));
+        assert_eq!(run.published("coverage")["durability"], "crash", "seed {seed}");
+    }
+}
+
+#[test]
 fn a_claim_that_the_run_cannot_test_is_a_doubt() {
     for (keys, flags, why) in [
         ("durable = true\npowers = ['cut', 'kill']", "", "a kill keeps unsynced data"),

@@ -4,7 +4,7 @@
 
 use super::{Conditions, outages};
 use crate::verdicts::{Check, Doubt, Durability, Subject, Turn};
-use faults::class_name;
+use faults::{PowerLoss, class_name};
 use records::plan::{ClaimPlan, PlanRecord};
 
 const NAME_CLASSES: &str = "to pass without testing this claim, name the classes in `--faults`";
@@ -38,6 +38,16 @@ pub(super) fn judge(check: &mut Check, conditions: &Conditions<'_>, plan: &PlanR
             check.tested.insert(subject);
         }
     }
+}
+
+/// Returns whether the run has `class` for the claim `durable`, and has tested that claim. A power loss need not have
+/// dropped anything for that, because a correct server may have synced all its data.
+pub(super) fn is_proven_by(conditions: &Conditions<'_>, class: &str) -> bool {
+    let mut claims = conditions.plan.iter().flat_map(|plan| &plan.claims);
+    class == class_name::POWER_LOSS
+        && claims.any(|claim| claim.key == ClaimPlan::DURABLE)
+        && conditions.receipts.iter().any(PowerLoss::found_all_synced)
+        && outages::tested_durability(conditions) == Durability::PowerLoss
 }
 
 fn is_durable_tested(conditions: &Conditions<'_>, claim: &ClaimPlan, plan: &PlanRecord) -> bool {

@@ -1,6 +1,6 @@
 //! Says which classes of faults a run has tested. Each class that the user named or the run chose must be tested.
 
-use super::Conditions;
+use super::{Conditions, claims};
 use crate::verdicts::causes::advice::{self, cannot_matter};
 use crate::verdicts::checks::replicas::listed;
 use crate::verdicts::evidence::facts::{Facts, Injection};
@@ -55,6 +55,9 @@ pub(super) fn judge(check: &mut Check, facts: &Facts<'_>, conditions: Option<&Co
         let subject = Subject::Fault(class.clone());
         let (text, remedy) = if faults.is_empty() {
             (format!("no {unplayed} was injected"), Doubt::MORE_TIME.to_owned())
+        } else if conditions.is_some_and(|conditions| claims::is_proven_by(conditions, class)) {
+            check.tested.insert(subject);
+            continue;
         } else if let Some(whys) =
             Option::<Vec<_>>::from_iter(faults.iter().map(|it| it.ineffective.as_ref()))
         {

@@ -214,6 +214,20 @@ fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
 }
 
 #[test]
+fn a_power_loss_that_found_everything_synced_suffices_for_the_claim_durable() {
+    let evidence = json!({ "all_synced": true });
+    let losses = [Receipt { effective: false, evidence, ..fault("power-loss", 3, 20) }];
+    let durable = json!([{ "key": "durable", "classes": ["power-loss"] }]);
+
+    // Without the claim, the user has named the class, and wants to see data dropped.
+    for (claims, verdict) in [(durable, Verdict::Valid), (json!([]), Verdict::Unknown)] {
+        let plan = PlanRecord { claims: serde_json::from_value(claims).unwrap(), ..plan(&losses) };
+        let check = judge_plan(&plan, &history("kv", "15 write 1; 90 read 1"), &losses);
+        assert_eq!(check.verdict(), verdict);
+    }
+}
+
+#[test]
 fn a_downgrade_needs_a_write_of_the_new_variant() {
     let back = Receipt { how: json!({ "back": true }), ..fault("upgrade", 1, 50) };
     let receipts = [fault("upgrade", 1, 20), back];
