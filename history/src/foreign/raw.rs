@@ -135,7 +135,7 @@ impl<'a> EventFields<'a> {
             // The caller may name a second field for errors. The first one that is filled counts.
             "error" if self.error.is_some() || cell.is_empty() => return Ok(()),
             "error" => &mut self.error,
-            "ignore" | "node" => return Ok(()),
+            "ignore" => return Ok(()),
             "key" => {
                 self.key_parts.push((name.into(), cell.into_value()));
                 return Ok(());
@@ -217,7 +217,7 @@ impl<'a> EventFields<'a> {
 
         // Times such as dates or fractional seconds are kept for `times` to convert.
         let time = self.time.take().map(Cell::into_value).unwrap_or_default();
-        self.rare.retain(|(_, value)| !value.is_null());
+        self.rare.retain(|(name, value)| name != "node" && !value.is_null());
         Ok(RawEvent {
             line: 0,
             index: self.index.take().and_then(|index| index.into_value().as_u64()),
