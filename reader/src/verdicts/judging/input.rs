@@ -115,7 +115,7 @@ fn read_foreign(
     }
 }
 
-/// Reads a history again, whose values have turned out to be pairs of a key and a value.
+/// Reads the history again, this time with each value as a `[key value]` pair.
 fn read_pairs(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
     let why = "a function without an argument is invoked with [key nil], so each value is read as a pair, as with \
                `--independent`";

@@ -4,7 +4,7 @@ use super::finder::is_about_secret;
 use super::random;
 use std::path::Path;
 
-/// The last words of the names whose value may be `user:password`.
+/// If a name ends in one of these words, its value may be `user:password`.
 const LOGIN_NAMES: [&str; 8] =
     ["u", "user", "username", "login", "auth", "creds", "credentials", "userpass"];
 /// The groups that may follow a user, as in `--user nobody:nogroup`.
