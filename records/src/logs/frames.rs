@@ -34,10 +34,13 @@ const RUNTIME_MARKS: [&str; 8] = [
     "\"<frozen ",
 ];
 /// The top-level packages of Go's library. Its folder differs between machines.
-const GO_PACKAGES: &str = "archive bufio bytes compress container context crypto database encoding errors fmt hash \
-    internal io iter log maps math net os path reflect regexp runtime slices sort strconv strings sync syscall time";
+const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database debug embed encoding \
+    errors expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin reflect regexp \
+    runtime slices sort strconv strings sync syscall testing text time unicode unique weak";
 /// The functions of the C library that surround a program's own.
 const C_FUNCTIONS: &str = "abort clone gsignal pthread_kill raise start_thread _start";
+/// The names that tools give to the frame in which the kernel has called a handler of signals.
+const SIGNAL_FRAMES: [&str; 3] = ["__restore_rt", "__sigaction", "__kernel_rt_sigreturn"];
 /// How the functions of the C++ library and of common handlers of signals begin.
 const NATIVE_PREFIXES: [&str; 7] =
     ["__", "std::", "_ZSt", "_ZNSt", "google::", "absl::", "folly::symbolizer::"];
@@ -183,7 +186,7 @@ fn go_origin(function: &str, place: &str) -> Origin {
 }
 
 /// Reads the frames that handlers of signals print: `@ 0x4a db::Cut()` of glog and Abseil, `./db(cut+0x2)[0x4a]` of the
-/// C library, and `# C [libdb.so+0x4a] cut+0x2` of the JVM.
+/// C library, `# C [libdb.so+0x4a] cut+0x2` of the JVM, and `#3 0x4a in cut+2` of programs that use libunwind.
 pub(super) fn native_frame(line: &str) -> Option<(&str, Origin)> {
     let symbol = if let Some(frame) = line.trim_start().strip_prefix("@ ") {
         let (address, rest) = frame.trim_start().split_once(' ')?;
@@ -193,6 +196,10 @@ pub(super) fn native_frame(line: &str) -> Option<(&str, Origin)> {
         rest.trim_start_matches(|c: char| c.is_ascii_digit()).trim_start()
     } else if ["# C  ", "# V  ", "# j  ", "# J "].iter().any(|start| line.starts_with(start)) {
         line[3..].split(' ').find(|word| word.contains(['(', '+']) && !word.starts_with('['))?
+    } else if line.starts_with('#')
+        && let [_number, _address, "in", call] = Vec::from_iter(line.split_whitespace())[..]
+    {
+        call.rsplit_once('+')?.0
     } else {
         let (call, _address) = line.strip_suffix(']')?.rsplit_once("[0x")?;
         let (file, symbol) = call.trim_end().strip_suffix(')')?.rsplit_once('(')?;
@@ -208,6 +215,9 @@ pub(super) fn native_frame(line: &str) -> Option<(&str, Origin)> {
 }
 
 fn native_origin(function: &str) -> Origin {
+    if SIGNAL_FRAMES.contains(&function) {
+        return Origin::Delivery;
+    }
     let is_library = C_FUNCTIONS.split(' ').any(|name| name == function)
         || NATIVE_PREFIXES.iter().any(|prefix| function.starts_with(prefix));
     if is_library { Origin::Library } else { Origin::Own }

@@ -97,6 +97,21 @@ fn the_trace_after_a_signal_names_the_functions() {
     let expected = "SIGSEGV · in db::Log::Cut, called by db::Apply";
     assert_eq!(name(&format!("ERROR no peer\n{glog}"), Some(libc::SIGSEGV)), expected);
     assert_eq!(name(redis, Some(libc::SIGSEGV)), "# Redis … crashed by signal: … · in cut");
+
+    // The server's own handler comes before the frame of the signal, and ends with an abort.
+    let unwound = "Stack:\n#0  0x41 in print_trace+9\n#1  0x42 in on_signal+1f\n#2  0x7f in __sigaction+50\n\
+        #3  0x43 in cut+a\n#4  0x44 in apply+b\n#5  0x45 in main+c";
+    assert_eq!(name(unwound, Some(libc::SIGABRT)), "SIGABRT · in cut, called by apply");
+}
+
+#[test]
+fn the_folder_of_go_is_no_part_of_an_id() {
+    let id = |folder: &str| {
+        let output = trace("go-library").replace("log.Panicf", "text/template.Must");
+        crash(&output.replace("/opt/go-1/src/log/", &format!("{folder}/src/text/template/")), None)
+            .id()
+    };
+    assert_eq!(id("/opt/hostedtoolcache/go/1.24.0/x64"), id("/usr/local/go"));
 }
 
 #[test]
