@@ -6,10 +6,11 @@
 //!
 //! `fatal_error`, `report`, `logged_error`, `sanitizer` and `cross_device` find in such lines why a program has ended,
 //! and `frames` and `raisers` where. `unread` finds what these have left over. `crash` chooses the lines that a run records,
-//! among them those of a `possible_error`.
+//! among them those of a `possible_error`. `dead_threads` finds the errors that have ended only a thread.
 
 pub mod crash;
 pub mod cross_device;
+pub mod dead_threads;
 pub mod exit_kind;
 pub mod fatal_error;
 pub(crate) mod frames;

@@ -26,6 +26,7 @@ pub(in crate::engine) async fn judge(
     run: &mut RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<RunResult, Failure> {
+    super::dead_threads::record(run);
     let result = judge_if_possible(run, ended).await;
     if result.is_err() {
         fetch(run, FileKind::Data).await;
