@@ -8,12 +8,14 @@ use std::path::PathBuf;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const RUN: &str = "run --system store.toml --faults power-loss --clients 2 --rate 100 --time 2m";
+const FORGETS_LATER_WRITES: &str =
+    r#"if [ -e "$2.old" ]; then rm -r "$2"/*; cp -r "$2.old"/* "$2"; else cp -r "$2" "$2.old"; fi"#;
 
 /// Writes a system that runs `reaction` on the states with an unfinished snapshot. Only in a sandbox is its parent 1.
 fn system(nodes: u16, reaction: &str) -> Option<Place> {
     let place = place()?;
     let start = format!(
-        r#"if [ $PPID = 1 ] && [ -e "$2/snap/state.tmp" ]; then {reaction}; fi
+        r#"if [ $PPID = 1 ] && [ -e "$2/snap/state.tmp" -o -e "$2.old" ]; then {reaction}; fi
 exec python3 {EXAMPLES}/crash-points/server.py "$1" "$2" none"#
     );
     let file = format!(
@@ -35,11 +37,13 @@ fn states_check(verdict: &str) -> Value {
 
 #[test]
 fn a_state_that_fails_ends_the_run_and_is_kept() {
-    // How the server fails on the state, and what the check then says: it aborts, loses its data, or survives a panic.
+    // How the server fails on the state, and what the check then says: it aborts, loses its data, survives a panic,
+    // or loses at its second start what it has written since the first.
     let cases = [
         ("echo fatal: half; kill -ABRT $$", "(SIGABRT)"),
         (r#"rm -r "$2"/*"#, "trial.jsonl"),
         (r#"echo "thread 'main' panicked at a.rs:1:1:"; echo half"#, "n1 crashed"),
+        (FORGETS_LATER_WRITES, "at the second start"),
     ];
     side_by_side(cases, |(reaction, sign)| {
         let Some(place) = system(1, reaction) else { return };
@@ -96,6 +100,22 @@ fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
     });
     // One kept state has the empty file, and the other has the file with content.
     assert_ne!(first, second);
+}
+
+#[test]
+fn a_dead_thread_is_a_crash_unless_its_connection_was_lost() {
+    side_by_side([("KeyError", 1), ("BrokenPipeError", 0)], |(error, code)| {
+        let Some(place) = system(1, "true") else { return };
+        place.file(
+            "thread.py",
+            format!(
+                "import threading\ndef fail(): raise {error}\nthreading.Thread(target=fail).start()"
+            ),
+        );
+        place.file("start", format!("python3 \"$3/thread.py\"\n{}", place.read("start")));
+        let left = place.harness("run --system store.toml --faults none --rate 50 --time 2s");
+        assert!(left.code == code && format!("{left:?}").contains(error), "{left:?}");
+    });
 }
 
 #[test]

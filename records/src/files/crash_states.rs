@@ -77,6 +77,9 @@ pub struct StateFailure {
     /// For a wrong answer, the workload's check of the trial's history, in the format of `verdict.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<serde_json::Value>,
+    /// When the server was killed, if it had passed until then and failed only after its second start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub killed: Option<Nanos>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +133,8 @@ pub struct StateFolder {
     pub live: PathBuf,
     pub nodes: Confined,
     pub log: Confined,
+    /// The log of the first start, if the server was started twice.
+    pub first_log: Confined,
     pub history: Confined,
     pub command: Confined,
 }
@@ -145,9 +150,9 @@ impl StateFolder {
 
     pub fn new(run: &Path, failures: usize) -> Self {
         let root = Confined::new(run, 0).join(Self::name(failures));
-        let [nodes, log, history, command] =
-            ["nodes", "log", "trial.jsonl", "command"].map(|name| root.join(name));
-        Self { root, live: run.join("nodes"), nodes, log, history, command }
+        let [nodes, log, first_log, history, command] =
+            ["nodes", "log", "first-log", "trial.jsonl", "command"].map(|name| root.join(name));
+        Self { root, live: run.join("nodes"), nodes, log, first_log, history, command }
     }
 
     /// Returns what stands in for a path of the live nodes.
@@ -167,6 +172,7 @@ mod tests {
             what: what.to_owned(),
             details: Vec::new(),
             check: None,
+            killed: None,
         };
         let first = exit("bad entry 7 in the journ…");
         for (what, is_same) in [

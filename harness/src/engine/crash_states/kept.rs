@@ -160,16 +160,14 @@ impl KeptStateTrials {
         let mut spec = sandbox.spec(restart.node)?;
         spec.incarnation = restart.incarnation;
         let limit = full_limit(&settings.plan);
-        let patience = Patience { limit, rest: Duration::from_millis(restart.rest_ms).min(limit) };
+        let rest = Duration::from_millis(restart.rest_ms).min(limit);
+        let patience = Patience { limit, rest, starts_twice: true };
 
         for _ in 0..self.starts {
             sandbox.restore_state(folder)?;
             let is_first_start = false;
-            let result = Trial::start(settings, sandbox, &spec, patience)?.run(
-                &spec,
-                is_first_start,
-                None,
-            )?;
+            let trial = Trial::start(settings, sandbox, &spec, patience)?;
+            let result = trial.run(&spec, is_first_start, None)?.result;
             let has_passed = result == TrialResult::Started;
             self.results.lock().push(result);
             if !has_passed {

@@ -429,7 +429,7 @@ impl<'a> Search<'a> {
             Some(slowest) => LEAST_LIMIT.max(*slowest * SLOWNESS_LIMIT),
             None => full_limit(&self.settings.plan),
         };
-        Patience { limit, rest: Duration::ZERO }
+        Patience { limit, rest: Duration::ZERO, starts_twice: true }
     }
 
     /// Tries to confirm a failed trial, and records the result. A confirmed state stays in the sandbox's folder.
@@ -441,6 +441,7 @@ impl<'a> Search<'a> {
         took: Duration,
         passed: Option<Case>,
     ) -> Result<()> {
+        let starts_twice = failure.killed.is_some();
         let result = self.confirm(&mut case, &failure, took, passed)?;
         let is_confirmed = matches!(result, TrialResult::Invalid(_));
         match &result {
@@ -460,7 +461,7 @@ impl<'a> Search<'a> {
         self.record(&case, result);
         if has_ended {
             // Without this record, `retest` only replays the run.
-            let _ = self.keep_restart(&case, took);
+            let _ = self.keep_restart(&case, took, starts_twice);
         }
 
         self.links.stage.send_replace(if is_confirmed {
@@ -479,8 +480,9 @@ impl<'a> Search<'a> {
     }
 
     /// Repeats a confirmed exit without any reads, as `retest` will, and keeps how often the server ends.
-    fn keep_restart(&self, case: &Case, took: Duration) -> Result<()> {
-        let patience = Patience { limit: full_limit(&self.settings.plan), rest: took * 2 };
+    fn keep_restart(&self, case: &Case, took: Duration, starts_twice: bool) -> Result<()> {
+        let patience =
+            Patience { limit: full_limit(&self.settings.plan), rest: took * 2, starts_twice };
         // The first trial and its confirmation count, unless they had reads.
         let earlier = if case.expectation.is_none() { 2 } else { 0 };
         let folder = &self.sandbox.folder;
@@ -522,7 +524,8 @@ impl<'a> Search<'a> {
         passed: Option<Case>,
     ) -> Result<TrialResult> {
         let rest = self.confirmation_rest(failure, took);
-        let patience = Patience { limit: full_limit(&self.settings.plan), rest };
+        let starts_twice = failure.killed.is_some();
+        let patience = Patience { limit: full_limit(&self.settings.plan), rest, starts_twice };
         let first_doubt = case.doubt.take();
 
         // A server that the sandbox has never let run shows nothing by a crash.
@@ -534,11 +537,11 @@ impl<'a> Search<'a> {
             Ok(if has_crashed { failure.unconfirmed(why) } else { failure.doubted(why) })
         };
 
-        if !self.control_passes(passed, patience)? {
+        if !self.control_passes(passed, failure, patience)? {
             return unconfirmed("no other state of that crash point passed");
         }
         let baseline = self.baselines.get(&case.state.node).cloned();
-        if !self.control_passes(baseline, patience)? {
+        if !self.control_passes(baseline, failure, patience)? {
             return unconfirmed("a state that had passed fails too");
         }
 
@@ -577,10 +580,24 @@ impl<'a> Search<'a> {
     }
 
     /// Runs the trial of a control, and returns whether it passes. A missing control does not pass.
-    fn control_passes(&self, control: Option<Case>, patience: Patience) -> Result<bool> {
+    fn control_passes(
+        &self,
+        control: Option<Case>,
+        failure: &StateFailure,
+        patience: Patience,
+    ) -> Result<bool> {
         let Some(mut control) = control else { return Ok(false) };
-        let result = self.attempt(&mut control, patience)?;
-        Ok(matches!(result, Some(TrialResult::Started | TrialResult::Valid)))
+        let mut passes = |patience| -> Result<bool> {
+            let result = self.attempt(&mut control, patience)?;
+            Ok(matches!(result, Some(TrialResult::Started | TrialResult::Valid)))
+        };
+        // The wrong answer came without a rest, so a control that is right at once needs none.
+        let may_skip_rest =
+            failure.kind == StateFailureKind::WrongAnswer && !patience.rest.is_zero();
+        if may_skip_rest && passes(Patience { rest: Duration::ZERO, ..patience })? {
+            return Ok(true);
+        }
+        passes(patience)
     }
 
     /// Runs one trial. Returns `None` if the snapshot has no such state. Notes in `case` what has survived and, after
@@ -597,17 +614,16 @@ impl<'a> Search<'a> {
         let changes = self.sandbox.copy_surroundings(spec, taken).map_err(|error| {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
-        let mut trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
-        let result = trial.run(spec, state.is_first_start, expectation.as_deref())?;
-        *end = trial.end();
-        if let TrialResult::Invalid(failure) = &result {
+        let trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
+        let outcome = trial.run(spec, state.is_first_start, expectation.as_deref())?;
+        *end = outcome.end;
+        if let TrialResult::Invalid(_) = &outcome.result {
             let changed_file = changes.used().map(|path| {
                 format!("{} is outside `{{data}}` and has changed since", path.display())
             });
-            let of_trial = trial.doubt(failure).map(str::to_owned);
-            *doubt = of_trial.or_else(|| self.sandbox.own_error(state.node)).or(changed_file);
+            *doubt = outcome.doubt.or(changed_file);
         }
-        Ok(Some(result))
+        Ok(Some(outcome.result))
     }
 
     fn record(&self, case: &Case, result: TrialResult) {

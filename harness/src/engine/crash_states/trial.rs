@@ -1,8 +1,10 @@
 //! One trial: a server starts on a crash state, and is watched or asked.
 //!
 //! A single node gets the workload's recovery operations and some final reads. They continue the history that the live
-//! run had at the time of the state, and the workload's checker judges the whole. A member of a cluster cannot serve
-//! without its peers, so it only has to keep running.
+//! run had at the time of the state, and the workload's checker judges the whole. The server is then killed, started
+//! again and read again, because damage that one start leaves in place can hide later writes from the next.
+//!
+//! A member of a cluster cannot serve without its peers, so it only has to keep running.
 
 use super::past::Expectation;
 use crate::engine::NewClient;
@@ -11,6 +13,7 @@ use reader::verdicts::judging::crash_states::judge_answers;
 use records::crash_states::{StateFailure, StateFailureKind, TrialResult};
 use records::fatal_error;
 use records::logs::exit_kind::ExitKind;
+use records::logs::{LogFile, dead_threads};
 use runner::deployment::launcher::ExitStatus;
 use runner::deployment::{Sandbox, SandboxServer};
 use runner::plans::Plan;
@@ -24,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
-use workloads::{Completion, Invocation, KvClient, Workload};
+use workloads::{Completion, Invocation, KvClient, Object, Workload};
 
 /// The shortest and the longest pause between two looks at the server.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(3);
@@ -38,10 +41,13 @@ const RUNNING_TIME_AFTER_BOTH: Duration = Duration::from_millis(50);
 const PACKET_DELAY: Duration = Duration::from_millis(200);
 /// A single node never gets the recovery operations of this one, so their keys and values are unused.
 const ABSENT_NODE: NodeId = NodeId(2);
+const OTHER_ABSENT_NODE: NodeId = NodeId(3);
 const NO_PEERS: &str = "it had called its peers in vain";
 const RESTARTED: &str = "`restart_on` allows that exit";
 /// How long a server that has panicked gets to finish its message and to end.
 const PANIC_TIME: Duration = Duration::from_millis(300);
+/// How long the processes of a killed server may take to end.
+const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 
 /// What all trials of a run share.
 pub(super) struct TrialSettings {
@@ -65,6 +71,29 @@ impl TrialSettings {
         self.asks_clients() && self.workload.name() != workloads::api::NAME
     }
 
+    /// Returns the workload's recovery operations for an attempt. The first is a write.
+    fn recovery(&self, attempt: u64) -> Vec<Invocation> {
+        let TrialSettings { plan, workload, .. } = self;
+        let functions = plan.functions(*workload);
+        let mut steps = workload.recovery(ABSENT_NODE, attempt);
+        steps.retain(|step| functions.contains(&step.f));
+        // The item stays in its queue, so that it can be found after the restart.
+        if self.has_queues() {
+            steps.truncate(1);
+        }
+        steps
+    }
+
+    fn has_queues(&self) -> bool {
+        matches!(self.workload.properties().object, Object::Queue | Object::UnorderedQueue)
+    }
+
+    /// Returns whether a final read, or a recovery operation after the first, changes nothing.
+    fn only_reads(&self, step: &Invocation) -> bool {
+        let workload = self.workload;
+        workload.check() == "isolation" || workload.properties().reads.contains(&step.f)
+    }
+
     pub(super) fn has_weak_registers(&self) -> bool {
         workloads::register_model(self.workload, self.plan.consistency.as_deref()).is_some()
     }
@@ -77,6 +106,8 @@ pub(super) struct Patience {
     pub(super) limit: Duration,
     /// How long a single node rests before it is read, and how long a member is watched at least.
     pub(super) rest: Duration,
+    /// Whether a single node that has passed is killed and started again.
+    pub(super) starts_twice: bool,
 }
 
 /// How the server of a trial has ended.
@@ -87,6 +118,13 @@ pub(super) struct ServerEnd {
     pub(super) status: Option<ExitStatus>,
     /// Whether `restart_on` allows this end.
     pub(super) asks_restart: bool,
+}
+
+pub(super) struct Outcome {
+    pub(super) result: TrialResult,
+    pub(super) end: Option<ServerEnd>,
+    /// How the harness may have caused a failure.
+    pub(super) doubt: Option<String>,
 }
 
 /// Ends a trial early with its result.
@@ -102,6 +140,8 @@ pub(super) struct Trial<'a> {
     patience: Patience,
     events: Vec<Event>,
     last_process: u64,
+    /// Whether the read among the recovery operations has returned a value.
+    has_shown_write: bool,
     end: Cell<Option<ServerEnd>>,
 }
 
@@ -123,51 +163,96 @@ impl<'a> Trial<'a> {
             patience,
             events: Vec::new(),
             last_process: 0,
+            has_shown_write: false,
             end: Cell::new(None),
         })
     }
 
-    /// Tries the server, and starts it again after each exit that `restart_on` allows. On a state of the first start,
-    /// even a single node only has to keep running.
+    /// Tries the server to its end. On a state of the first start, even a single node only has to keep running.
     pub(super) fn run(
-        &mut self,
+        mut self,
         spec: &NodeSpec,
         is_first_start: bool,
+        expectation: Option<&Expectation>,
+    ) -> io::Result<Outcome> {
+        self.sandbox.folder.first_log.remove()?;
+        if is_first_start || !self.settings.asks_clients() {
+            let result = self.with_restarts(spec, None, |trial, _| trial.watch())?;
+            return Ok(self.outcome(result));
+        }
+
+        let first = self.with_restarts(spec, expectation, Self::ask)?;
+        let expectation = match first {
+            _ if !self.patience.starts_twice => return Ok(self.outcome(first)),
+            TrialResult::Valid => expectation,
+            TrialResult::Started => None,
+            _ => return Ok(self.outcome(first)),
+        };
+        // The sandbox may have kept the first server from repairing its files.
+        let first_doubt = self.sandbox.own_error(self.node);
+
+        // Dropping the server kills it. A start also reboots the machine, but the files lose nothing.
+        let killed = self.settings.recorder.now();
+        drop(self.server);
+        await_release(self.sandbox, spec, self.patience);
+        self.sandbox.folder.log.rename(&self.sandbox.folder.first_log)?;
+        let mut trial = Self { server: self.sandbox.start(spec)?, ..self };
+
+        let mut result = trial.with_restarts(spec, expectation, Self::ask_again)?;
+        if let TrialResult::Invalid(failure) = &mut result {
+            failure.killed = Some(killed);
+        }
+        let outcome = trial.outcome(result);
+        Ok(Outcome { doubt: outcome.doubt.or(first_doubt), ..outcome })
+    }
+
+    /// Makes a `test` of the server, and repeats it with a new server after each exit that `restart_on` allows.
+    fn with_restarts(
+        &mut self,
+        spec: &NodeSpec,
         mut expectation: Option<&Expectation>,
+        test: impl Fn(&mut Self, Option<&Expectation>) -> Progress<TrialResult>,
     ) -> io::Result<TrialResult> {
-        let asks = self.settings.asks_clients() && !is_first_start;
+        let earlier_events = self.events.len();
         let mut exception: Option<StateFailure> = None;
 
         loop {
             self.end.set(None);
-            let ended = if asks { self.ask(expectation) } else { self.watch() };
+            let ended = test(self, expectation);
             let result = ended.unwrap_or_else(|early| early);
             let TrialResult::Invalid(failure) = result else {
                 return Ok(exception.map_or(result, |failure| failure.unconfirmed(RESTARTED)));
             };
 
-            let asks_restart = self.end().is_some_and(|end| end.asks_restart);
+            let asks_restart = self.end.get().is_some_and(|end| end.asks_restart);
             if !asks_restart || !self.server.restart(spec)? {
                 return Ok(TrialResult::Invalid(failure));
             }
             // After an exception, a later success only makes the failure unconfirmed.
-            if self.end().is_some_and(|end| end.kind == ExitKind::Exception) {
+            if self.end.get().is_some_and(|end| end.kind == ExitKind::Exception) {
                 exception = Some(failure);
             }
 
             // The operations so far may have changed the data, so it cannot be judged any more.
-            if !self.events.is_empty() {
+            if self.events.len() > earlier_events {
                 expectation = None;
             }
         }
     }
 
-    pub(super) fn end(&self) -> Option<ServerEnd> {
-        self.end.get()
+    fn outcome(&self, result: TrialResult) -> Outcome {
+        let doubt = match &result {
+            TrialResult::Invalid(failure) => {
+                let of_trial = self.doubt(failure).map(str::to_owned);
+                of_trial.or_else(|| self.sandbox.own_error(self.node))
+            }
+            _ => None,
+        };
+        Outcome { result, end: self.end.get(), doubt }
     }
 
     /// Says why a failure of this trial cannot accuse the server, even if it is confirmed.
-    pub(super) fn doubt(&self, failure: &StateFailure) -> Option<&'static str> {
+    fn doubt(&self, failure: &StateFailure) -> Option<&'static str> {
         let is_member = !self.settings.asks_clients();
         match failure.kind {
             StateFailureKind::Exit if is_member && self.server.has_traffic() => Some(NO_PEERS),
@@ -211,40 +296,102 @@ impl<'a> Trial<'a> {
 
     /// Performs the recovery operations on a single node. With an `expectation`, also performs and judges its reads.
     fn ask(&mut self, expectation: Option<&Expectation>) -> Progress<TrialResult> {
-        let TrialSettings { plan, workload, .. } = self.settings;
+        let mut client = self.await_port()?;
+        self.continue_history(expectation);
+        self.recover(&mut client)?;
+        self.judge_reads(&mut client, expectation.map(|expectation| expectation.reads.clone()))
+    }
+
+    /// Reads from a restarted server what it has acknowledged. Judges the answers if there is an `expectation`.
+    ///
+    /// Apart from queues, nothing is written, because some workloads expect that no change follows a final read.
+    fn ask_again(&mut self, expectation: Option<&Expectation>) -> Progress<TrialResult> {
+        let mut client = self.await_port()?;
+        let mut reads = Vec::from_iter(self.settings.recovery(1).into_iter().skip(1));
+        reads.retain(|step| self.settings.only_reads(step));
+        for read in &reads {
+            self.insist(&mut client, |_| read.clone())?;
+        }
+        if self.settings.has_queues() {
+            // No operation only reads a queue, so a write to another queue must show that the server is ready.
+            let workload = self.settings.workload;
+            self.insist(&mut client, |attempt| {
+                workload.recovery(OTHER_ABSENT_NODE, attempt).swap_remove(0)
+            })?;
+        }
+        self.rest()?;
+        let Some(expectation) = expectation else { return self.judge_reads(&mut client, None) };
+
+        // Some workloads count an item as lost only if a final read of its key lacks it.
+        let written_key = self.settings.recovery(1).into_iter().next().and_then(|write| write.key);
+        if let Some(read) = expectation.reads.first()
+            && read.key.is_some()
+            && written_key.is_some()
+        {
+            reads = vec![Invocation { key: written_key, ..read.clone() }];
+        }
+        reads.extend(
+            expectation.reads.iter().filter(|read| self.settings.only_reads(read)).cloned(),
+        );
+        self.judge_reads(&mut client, Some(reads))
+    }
+
+    /// Waits until the server listens, and returns a client.
+    fn await_port(&self) -> Progress<Box<dyn KvClient>> {
         let began = Instant::now();
         while !self.server.is_listening() {
             self.retry(began, "open its port")?;
         }
+        self.client()
+    }
 
-        let mut client = self.client()?;
-        self.continue_history(expectation);
-        let shows_write = self.recover(&mut client)?;
-        // The pause also fails the trial if the server has ended or panicked meanwhile.
-        self.pause(Instant::now())?;
+    /// Performs the final `reads`, and judges the whole history. Without reads, the server only has to be alive.
+    fn judge_reads(
+        &mut self,
+        client: &mut Box<dyn KvClient>,
+        reads: Option<Vec<Invocation>>,
+    ) -> Progress<TrialResult> {
+        let TrialSettings { plan, workload, .. } = self.settings;
+        self.check_alive()?;
+        let Some(reads) = reads else { return Ok(TrialResult::Started) };
 
-        let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
+        let reads_began = self.settings.recorder.now();
+        for mut read in reads {
+            if self.settings.has_weak_registers() && self.has_shown_write {
+                // This mark means that the read must see every acknowledged write.
+                read.value = "final".into();
+            }
+            self.insist(client, |_| read.clone())?;
+        }
+        self.check_alive()?;
         if self.has_client_bypassed_network() {
             return Err(unknown("the client did not use the network to reach the server"));
         }
 
-        let reads_began = self.settings.recorder.now();
-        for mut read in reads.iter().cloned() {
-            if self.settings.has_weak_registers() && shows_write {
-                // This mark means that the read must see every acknowledged write.
-                read.value = "final".into();
-            }
-            self.insist(&mut client, |_| read.clone())?;
-        }
-        self.pause(Instant::now())?;
-
         let header = self.settings.header.clone();
-        let events = std::mem::take(&mut self.events);
+        let events = self.events.clone();
         let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
         workload.mark_final_reads(&mut history, reads_began, 1);
         let file = &self.sandbox.folder.history;
         let cancelled = &self.settings.cancelled;
         Ok(judge_answers(plan, *workload, history, file, cancelled))
+    }
+
+    /// Fails the trial if the server has ended or panicked, or if an uncaught error has ended one of its threads.
+    fn check_alive(&self) -> Progress {
+        self.pause(Instant::now())?;
+        let log = LogFile { name: self.node.to_string(), path: self.sandbox.folder.log.path() };
+        let thread = dead_threads::read(&log).find(|thread| !thread.is_ordinary);
+        // The error may have ended an earlier process, which `restart_on` allows.
+        let Some(thread) = thread.filter(|_| self.server.restart_codes().is_empty()) else {
+            return Ok(());
+        };
+
+        self.end.set(Some(ServerEnd { kind: ExitKind::Crash, status: None, asks_restart: false }));
+        let what = format!("{} lost a thread{}", self.node, error_suffix(&thread.lines));
+        let kind = StateFailureKind::Exit;
+        let details = thread.lines;
+        Err(TrialResult::Invalid(StateFailure { kind, what, details, check: None, killed: None }))
     }
 
     /// Starts the trial's history with the events of the live run, and notes their highest process.
@@ -265,27 +412,27 @@ impl<'a> Trial<'a> {
         self.settings.plan.has_client_program() && !is_built_in && !self.server.has_traffic()
     }
 
-    /// Performs the workload's recovery operations, and rests after the first. Returns whether the last answer has a value.
-    fn recover(&mut self, client: &mut Box<dyn KvClient>) -> Progress<bool> {
-        let TrialSettings { plan, workload, .. } = self.settings;
-        let functions = plan.functions(*workload);
-        let steps = |attempt| {
-            let all = workload.recovery(ABSENT_NODE, attempt).into_iter();
-            Vec::from_iter(all.filter(|step| functions.contains(&step.f)))
-        };
-        let mut has_value = false;
+    /// Performs the recovery operations, and rests after the first.
+    fn recover(&mut self, client: &mut Box<dyn KvClient>) -> Progress {
+        let settings = self.settings;
         // The operations are built anew for each attempt. Those of the first attempt give their number.
-        for step in 0..steps(1).len() {
-            let answer = self.insist(client, |attempt| steps(attempt).swap_remove(step))?;
-            has_value = !answer.is_null();
+        for step in 0..settings.recovery(1).len() {
+            let answer =
+                self.insist(client, |attempt| settings.recovery(attempt).swap_remove(step))?;
+            self.has_shown_write = !answer.is_null();
             if step == 0 {
-                let rest_began = Instant::now();
-                while rest_began.elapsed() < self.patience.rest {
-                    self.pause(rest_began)?;
-                }
+                self.rest()?;
             }
         }
-        Ok(has_value)
+        Ok(())
+    }
+
+    fn rest(&self) -> Progress {
+        let began = Instant::now();
+        while began.elapsed() < self.patience.rest {
+            self.pause(began)?;
+        }
+        Ok(())
     }
 
     fn client(&self) -> Progress<Box<dyn KvClient>> {
@@ -407,7 +554,7 @@ impl<'a> Trial<'a> {
             format!("{} did not {step} within {} s", self.node, self.patience.limit.as_secs());
         let kind = StateFailureKind::NotServed;
         let details = self.sandbox.log_lines();
-        Err(TrialResult::Invalid(StateFailure { kind, what, details, check: None }))
+        Err(TrialResult::Invalid(StateFailure { kind, what, details, check: None, killed: None }))
     }
 
     /// Waits a little, and ends the trial if the server has ended or panicked, or the run has ended. The pause grows
@@ -459,9 +606,23 @@ impl<'a> Trial<'a> {
                 what,
                 details,
                 check: None,
+                killed: None,
             }),
         })
     }
+}
+
+/// Waits until a killed server has released its port, and with it its locks. Its processes end a little after the kill.
+fn await_release(sandbox: &Sandbox, spec: &NodeSpec, patience: Patience) {
+    let began = Instant::now();
+    let port = spec.addresses.map(|fixed| fixed.own.client);
+    while port.is_some_and(|at| sandbox.traffic.is_listening(spec.node, at))
+        && began.elapsed() < RELEASE_LIMIT
+    {
+        std::thread::sleep(SHORTEST_PAUSE);
+    }
+    // A process without the port may hold a lock for longer. That must not happen when a failure is confirmed.
+    std::thread::sleep(patience.rest.min(RELEASE_LIMIT));
 }
 
 /// Returns a colon and the fatal error in a log, or else its last line. Empty for an empty log.

@@ -61,5 +61,6 @@ pub fn judge_answers(
         what,
         details,
         check: stored,
+        killed: None,
     })
 }

@@ -79,8 +79,13 @@ impl FailedTrial<'_> {
             }
         };
 
+        let start = if self.failure.killed.is_some() { "at the second start " } else { "" };
         Finding {
-            headline: format!("on the files in {}/, {}", self.folder, story::as_clause(what)),
+            headline: format!(
+                "{start}on the files in {}/, {}",
+                self.folder,
+                story::as_clause(what)
+            ),
             time: Some(self.state.time),
             violation,
             faults_before: BTreeSet::from([faults::class_name::POWER_LOSS.to_owned()]),
@@ -232,6 +237,7 @@ mod tests {
             what: String::new(),
             details: Vec::new(),
             check: None,
+            killed: None,
         })
     }
 
@@ -336,13 +342,13 @@ mod tests {
         let trial = judged("kv", history, &[]).checks.remove(0);
         let what = trial.violations[0].explanation.clone().unwrap().headline;
         let kind = StateFailureKind::WrongAnswer;
-        let failure =
-            StateFailure { kind, what, details: Vec::new(), check: Some(serde_json::json!(trial)) };
-        let told = |form| {
+        let check = Some(serde_json::json!(trial));
+        let failure = StateFailure { kind, what, details: Vec::new(), check, killed: None };
+        let told = |form, killed| {
             let moment = "before sync log".to_owned().try_into().unwrap();
             let state = CrashState { time: Nanos(27_000_000), ..crash_state(moment, form) };
-            let records =
-                [StateRecord::Trial { state, result: TrialResult::Invalid(failure.clone()) }];
+            let result = TrialResult::Invalid(StateFailure { killed, ..failure.clone() });
+            let records = [StateRecord::Trial { state, result }];
             let check = judge(&records, true, &[kill(1, 12, 17)]).unwrap();
             let document = crate::verdicts::VerdictDocument::of("run", vec![check]);
             let text = summary::render(&document, &summary::Context::default(), &Style::default());
@@ -350,7 +356,7 @@ mod tests {
         };
 
         // The kill lasts from 12 to 17 ms, and the power fails at 27 ms.
-        let text = told(CrashState::SYNCED);
+        let text = told(CrashState::SYNCED, None);
         for expected in [
             "n1 served data that it had not synced: read → 2 for k7 before a simulated power loss, and read → 1 after it",
             "read → 1 (on the copy)",
@@ -359,9 +365,13 @@ mod tests {
             assert!(text.contains(expected), "{expected}: {text}");
         }
 
-        let text = told(CrashState::WHOLE + 1);
+        let text = told(CrashState::WHOLE + 1, None);
         let headline = "After a simulated power loss, two answers for k7 cannot both be right";
         assert!(text.contains(headline), "a torn write may have destroyed synced data: {text}");
+
+        let text = told(CrashState::SYNCED, Some(Nanos(28_000_000)));
+        let headline = "After a simulated power loss and a further restart, two answers";
+        assert!(text.contains(headline), "the data was there at the first start: {text}");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, Explanation, NodeRole, OperationRow, Violation};
 use faults::Moment;
+use history::Nanos;
 use records::crash_states::{CrashState, StateFailureKind};
 use records::fatal_error::excerpt;
 use records::values::text::{label, printable};
@@ -26,10 +27,14 @@ pub(super) fn explain(check: &mut Check, failed: &FailedTrial<'_>, effects: &[In
     let trial = trial.filter(|trial| !trial.violations.is_empty());
     let proof = trial.as_ref().map(|trial| &trial.violations[0]);
 
-    let headline = trial.as_ref().and_then(|trial| unsynced_answer(trial, state));
-    let headline = headline.unwrap_or_else(|| {
-        format!("After a simulated power loss, {}", as_clause(&failed.failure.what))
-    });
+    let killed = failed.failure.killed;
+    let what = as_clause(&failed.failure.what);
+    let headline = if killed.is_some() {
+        format!("After a simulated power loss and a further restart, {what}")
+    } else {
+        let unsynced = trial.as_ref().and_then(|trial| unsynced_answer(trial, state));
+        unsynced.unwrap_or_else(|| format!("After a simulated power loss, {what}"))
+    };
     let told = proof.and_then(|proof| proof.explanation.as_ref());
     let sentences = Vec::from_iter(reasons(failed).iter().map(|reason| printable(reason)));
     let explanation = Explanation {
@@ -60,7 +65,7 @@ pub(super) fn explain(check: &mut Check, failed: &FailedTrial<'_>, effects: &[In
     Origin::of_fault(faults).store(check);
 
     let restart = restart.map(|(fault, _)| fault);
-    check.details.trial = trial.map(|trial| Box::new(annotated(trial, state, restart)));
+    check.details.trial = trial.map(|trial| Box::new(annotated(trial, state, restart, killed)));
 }
 
 /// Turns a sentence into a part of another. A first word that is a name, such as `T1`, keeps its capital.
@@ -121,7 +126,12 @@ fn power_loss(state: &CrashState) -> String {
 }
 
 /// Adds to the check of a trial what its drawing needs: the faults, and which answers came from the copy.
-fn annotated(mut trial: Check, state: &CrashState, restart: Option<&Injection>) -> Check {
+fn annotated(
+    mut trial: Check,
+    state: &CrashState,
+    restart: Option<&Injection>,
+    killed: Option<Nanos>,
+) -> Check {
     let proof = &mut trial.violations[0];
     let on_copy = Vec::from_iter(proof.operations.iter().filter(|row| is_on_copy(row, state)));
     if let Some(explanation) = &mut proof.explanation {
@@ -135,6 +145,10 @@ fn annotated(mut trial: Check, state: &CrashState, restart: Option<&Injection>) 
     let mut bars = Vec::from_iter(restart.map(|fault| (fault.summary(), fault.start, fault.end)));
     let first_request = on_copy.first().map(|row| row.invoked);
     bars.push((format!("simulated power loss of {}", state.node), state.time, first_request));
+    if let Some(killed) = killed {
+        let next_request = on_copy.iter().map(|row| row.invoked).find(|time| *time > killed);
+        bars.push((format!("{} killed on the copy", state.node), killed, next_request));
+    }
     trial.details.fault_bars = vec![bars];
     trial
 }
@@ -145,6 +159,9 @@ fn reasons(FailedTrial { folder, state, failure }: &FailedTrial<'_>) -> Vec<Stri
         "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
         time.as_seconds(),
     )];
+    if failure.killed.is_some() {
+        reasons.push("That server acknowledged a write. It was then killed, and started again on its own files.".to_owned());
+    }
 
     let mut files = format!(
         "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them."
