@@ -11,7 +11,7 @@ use crate::engine::NewClient;
 use history::NodeId;
 use parking_lot::Mutex;
 use runner::systems::described::Request;
-use runner::systems::{ClientNotes, ClientSettings, Finding, Route};
+use runner::systems::{ClientNotes, ClientSettings, Finding, Route, patience};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -143,7 +143,7 @@ impl RustClient {
         let _ = connection.jobs.send((op.clone(), reply));
 
         let limit = deadline.min(self.settings.attempt);
-        let error = match tokio::time::timeout(limit, answer).await {
+        let error = match patience::timeout(limit, Some(node), answer).await {
             Err(_elapsed) => unknown("timeout", format!("no answer within {limit:?}")),
             Ok(Err(_thread_ended)) => match connection.unconnected.try_recv() {
                 Ok(why) => ClientError::definite("not-connected", why),

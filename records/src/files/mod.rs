@@ -19,3 +19,4 @@ pub(crate) mod revision;
 pub mod shards;
 pub mod stall;
 pub(crate) mod statement;
+pub mod waits;

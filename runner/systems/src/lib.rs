@@ -22,8 +22,8 @@
 //!
 //! - The command line of a node depends only on the plan and on addresses, never on a clock or a
 //!   random source.
-//! - A client never runs past its deadline. It reports that an operation failed definitely only if
-//!   the node itself said so, or if nothing was sent.
+//! - A client runs past its deadline only as long as its caller asks (`patience`). It reports that an operation failed
+//!   definitely only if the node itself said so, or if nothing was sent.
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
@@ -40,6 +40,7 @@ pub mod compose;
 pub mod connector;
 pub mod described;
 mod nodes;
+pub mod patience;
 pub mod process;
 mod profile;
 pub mod retry_timer;

@@ -254,6 +254,16 @@ impl Generator for KeyedGenerator {
         }
     }
 
+    fn leave_open(&mut self, invocation: &Invocation) {
+        if invocation.f == "read" {
+            return;
+        }
+        self.shared.keys.replace(invocation.key_text());
+        if let Some(resting) = &mut self.shared.resting {
+            resting.leave_open(invocation.key_text());
+        }
+    }
+
     fn exclude(&mut self, f: &str) {
         match f {
             "cas" => self.shared.weights.cas = 0,
@@ -329,6 +339,26 @@ mod tests {
             made.push(invocation);
         }
         made
+    }
+
+    #[test]
+    fn a_change_that_is_left_open_is_never_overwritten_and_is_read_at_the_end() {
+        let mut generator = generator(5, Values::Unique);
+        generator.preserve_writes();
+        let mut open = Vec::new();
+        for _ in 0..100 {
+            let invocation = generator.next(&caller(1));
+            if invocation.f != "read" {
+                assert!(!open.contains(&invocation.key), "{invocation:?}");
+                generator.leave_open(&invocation);
+                open.push(invocation.key.clone());
+            }
+            let timeout = Completion::Info { error: "timeout".to_owned() };
+            generator.complete(&caller(1), &invocation, &timeout);
+        }
+
+        let read = Vec::from_iter(generator.final_reads().into_iter().map(|read| read.key));
+        assert!(open.len() > 20 && open.iter().all(|key| read.contains(key)), "{open:?}");
     }
 
     #[test]

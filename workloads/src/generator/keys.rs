@@ -114,6 +114,13 @@ impl ActiveKeys {
         }
     }
 
+    /// Lets a new key take the place of `key`, unless the keys are bounded.
+    pub(crate) fn replace(&mut self, key: &str) {
+        if !self.is_bounded {
+            self.retire(key);
+        }
+    }
+
     /// Under a bound, takes some keys out of use and returns them. They stay among the [used](Self::used) keys.
     pub(crate) fn set_aside(&mut self) -> Option<Vec<String>> {
         if !self.is_bounded {

@@ -93,6 +93,10 @@ pub trait Generator: Send {
         let _ = (caller, invocation, completion);
     }
 
+    /// Reports that an operation stays open after its timeout, before that is reported as its outcome. Nothing should
+    /// overwrite it, because a late acknowledgement could then be explained even if the change was lost.
+    fn leave_open(&mut self, _invocation: &Invocation) {}
+
     /// Stops generating `f`, because the system does not support it. Generators that have no other function ignore
     /// this.
     fn exclude(&mut self, f: &str) {

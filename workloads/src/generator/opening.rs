@@ -155,6 +155,10 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.complete(caller, invocation, completion);
     }
 
+    fn leave_open(&mut self, invocation: &Invocation) {
+        self.usual.leave_open(invocation);
+    }
+
     fn exclude(&mut self, f: &str) {
         self.excluded.push(f.to_owned());
         self.usual.exclude(f);

@@ -34,7 +34,7 @@ pub(super) struct RestingKeys {
     changes_since_inquiry: u64,
     /// The keys whose first write is in flight.
     opened: HashSet<String>,
-    /// The keys whose first write was acknowledged, in that order.
+    /// The keys whose first write was acknowledged or left open, in that order.
     written: Vec<String>,
     /// Every second one of them, until it gets its second change.
     changeable: Vec<String>,
@@ -96,6 +96,13 @@ impl RestingKeys {
             if self.written.len().is_multiple_of(2) {
                 self.changeable.push(key);
             }
+        }
+    }
+
+    /// Has the final reads cover `key` if this is its first write, which may still be acknowledged.
+    pub(super) fn leave_open(&mut self, key: &str) {
+        if self.reused.is_none() {
+            self.written.extend(self.opened.take(key));
         }
     }
 

@@ -1,7 +1,8 @@
-//! Simulated runs that ask the cluster for their resting keys.
+//! Simulated runs that ask the cluster for their resting keys, and wait for its late answers.
 
 use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
 use history::NodeId;
+use records::plan::ClientCounts;
 use records::values::exit::Exit;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,4 +142,62 @@ fn a_run_with_bounded_keys_adds_only_those_of_the_nodes_and_finds_a_loss() {
 
     let lossy = Simulation::default().losing_writes().run(flags).expect(Exit::Invalid);
     assert!(kinds(&lossy).contains("lost-write"), "{}", kinds(&lossy));
+}
+
+/// Returns how long each operation took that was answered after its timeout.
+fn late_answers(run: &SimulatedRun) -> Vec<Duration> {
+    let lines = run.lines("waits.jsonl");
+    let late = BTreeSet::from_iter(lines.iter().filter_map(|line| line["invoked"].as_u64()));
+    let mut open = BTreeMap::new();
+    let mut latencies = Vec::new();
+    for event in run.lines("history.jsonl") {
+        let time = event["time"].as_u64().unwrap();
+        let process = event["process"].to_string();
+        if event["type"] == "invoke" {
+            open.insert(process, time);
+        } else if let Some(invoked) = open.remove(&process)
+            && late.contains(&invoked)
+            && event["type"] != "info"
+        {
+            latencies.push(Duration::from_nanos(time - invoked));
+        }
+    }
+    assert!(open.is_empty(), "every operation has ended: {open:?}");
+    latencies
+}
+
+#[test]
+fn an_operation_stays_open_until_its_fault_has_healed() {
+    let pause = "[[entry]]\nat = '2s'\nfault = 'pause'\ntarget = 'n2'\nfor = '15s'\n";
+    // All workers are pinned, so worker 1 keeps asking n2.
+    let run = Simulation::default()
+        .schedule(pause)
+        .editing(|plan| {
+            plan.clients =
+                ClientCounts { pinned_readers: 0, pinned: 3, following: 0, single_attempt: 0 }
+        })
+        .run("--time 20s")
+        .expect(Exit::Valid);
+
+    // The worker goes on after each timeout of 2 s, so it begins seven operations in the pause.
+    let latencies = late_answers(&run);
+    assert_eq!(latencies.len(), 7, "{latencies:?}");
+    assert!(latencies.iter().any(|time| time.as_secs() >= 14), "{latencies:?}");
+}
+
+#[test]
+fn a_late_answer_does_not_hide_a_stall() {
+    // For longer than the limit after its restart, the node answers only after the deadline of 2 s.
+    let kill = "[[entry]]\nat = '2s'\nfault = 'kill'\ntarget = 'n1'\nfor = '1s'\n";
+    let run = Simulation::of_file("recovery_limit = '10s'\ndurable = true")
+        .schedule(kill)
+        .replying(|call| {
+            let is_slow = call.heals > 0 && call.since_heal < Duration::from_secs(14);
+            if is_slow { Reply::Slow(Duration::from_millis(2200)) } else { Reply::Serve }
+        })
+        .run("--nodes 1 --time 25s")
+        .expect(Exit::Invalid);
+
+    assert!(!late_answers(&run).is_empty());
+    assert_eq!(run.published("recovery")["verdict"], "invalid");
 }

@@ -1,6 +1,7 @@
 //! The source of the clients that sessions use.
 
 use history::NodeId;
+use std::sync::Arc;
 use workloads::KvClient;
 
 /// Creates clients for a system under test.
@@ -12,6 +13,11 @@ pub(crate) trait Clients: Send + Sync {
     /// Like [`Self::client`], but never returns a client that was released.
     fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
         self.client(node, reader)
+    }
+
+    /// Returns a separate source for the clients of patient workers, if they differ; see [`super::late`].
+    fn patient(&self) -> Option<Arc<dyn Clients>> {
+        None
     }
 
     /// Returns all nodes if each process must stay with one node. Empty if a process may move.

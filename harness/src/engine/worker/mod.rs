@@ -3,7 +3,8 @@
 //! A worker has at most one outstanding operation, and each operation has a deadline. The worker records the invocation
 //! before it sends the request, and the completion after it has read the answer. If the outcome is unknown, the process
 //! number is retired, and the worker continues with a new number. It also takes a new client, unless the old one is
-//! reusable. A request still in flight therefore cannot be mistaken for one from the new process.
+//! reusable. A request still in flight therefore cannot be mistaken for one from the new process. Some workers leave such a
+//! request open, so that its answer counts (`late`).
 //!
 //! The run's generator decides what a worker does next, the run's [`Pace`] decides when, and the worker's
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
@@ -13,6 +14,7 @@ pub(crate) mod canvass;
 mod clients;
 pub(crate) mod handover;
 mod inspector;
+mod late;
 mod leader_search;
 mod pace;
 pub(crate) mod renewals;
@@ -29,12 +31,13 @@ pub(crate) use reuse::with_reuse;
 pub(crate) use role::{ClientRole, makes_single_attempts, roles};
 pub(crate) use session::{Session, WorkerContext};
 
+use late::{Background, LateAnswers};
 use runner::recording::recorder::RecordError;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use workloads::{Caller, Completion, Generator, WeightFactors};
+use workloads::{Caller, Completion, Generator, Invocation, WeightFactors};
 
 /// The initial backoff after a definite failure. It doubles with each consecutive failure, so that a node that refuses
 /// immediately is not retried in a tight loop.
@@ -69,13 +72,22 @@ impl Worker {
     /// Opens a session, and runs in it at once.
     #[cfg(test)]
     pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
-        let session = self.open();
-        self.run_in(session, end).await
+        self.open(None).run(end).await
     }
 
-    fn open(&self) -> Session {
-        let session = Session::of(self.context.clone(), self.role).of_worker(self.number);
-        if self.single_attempts { session.with_single_attempts() } else { session }
+    /// Starts the client. With `late`, every third writer is patient, so that both those that retry and those that do
+    /// not are among them.
+    fn open(self, late: Option<&LateAnswers>) -> ReadyWorker {
+        let is_patient = !self.role.reads_only() && self.number % 3 == 1;
+        let late = late.filter(|_| is_patient).cloned();
+        let mut context = self.context.clone();
+        if let Some(late) = &late {
+            context.clients = Arc::clone(&late.clients);
+        }
+
+        let session = Session::of(context, self.role).of_worker(self.number);
+        let session = if self.single_attempts { session.with_single_attempts() } else { session };
+        ReadyWorker { worker: self, session, late }
     }
 
     /// Performs operations at the pace of the run until `end` becomes true. Backs off exponentially while they are
@@ -83,10 +95,12 @@ impl Worker {
     async fn run_in(
         self,
         mut session: Session,
+        late: Option<LateAnswers>,
         mut end: watch::Receiver<bool>,
     ) -> Result<(), RecordError> {
         let caller = Caller { worker: self.number, reads_only: self.role.reads_only() };
         let mut pause = FIRST_PAUSE_AFTER_FAIL;
+        let mut background = late.map(|late| Background::new(&late, &self.context, end.clone()));
 
         loop {
             let turn = async {
@@ -103,7 +117,8 @@ impl Worker {
             self.generator().emphasize(self.pace.emphasis());
             self.generator().scale_weights(self.pace.weight_factors());
             let invocation = self.generator().next(&caller);
-            let completion = self.pace.under_load(session.perform(&invocation)).await?;
+            let performed = self.perform(&mut session, &invocation, background.as_mut());
+            let completion = self.pace.under_load(performed).await?;
             self.generator().complete(&caller, &invocation, &completion);
 
             if leader_search::refusal(&completion).is_some() {
@@ -117,7 +132,25 @@ impl Worker {
 
         // After the work, every function that has failed must be drawn again.
         self.generator().scale_weights(WeightFactors::default());
-        Ok(())
+        match background {
+            Some(background) => background.drain().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Performs an operation. If it moves to the `background`, the result is a timeout, whatever is recorded later.
+    async fn perform(
+        &self,
+        session: &mut Session,
+        invocation: &Invocation,
+        background: Option<&mut Background>,
+    ) -> Result<Completion, RecordError> {
+        let Some(background) = background else { return session.perform(invocation).await };
+        if let Some(completion) = session.perform_patiently(invocation, background).await? {
+            return Ok(completion);
+        }
+        self.generator().leave_open(invocation);
+        Ok(session::timed_out())
     }
 
     /// Returns how long the worker leaves its turns to the others after a refusal.
@@ -137,22 +170,26 @@ impl Worker {
 pub(crate) struct ReadyWorker {
     worker: Worker,
     session: Session,
+    /// Set if the worker waits for late answers.
+    late: Option<LateAnswers>,
 }
 
 impl ReadyWorker {
     /// Invokes operations until `end` becomes true. An operation in flight at that point may run until its deadline.
+    /// One in the background gets as long again after the last heal.
     ///
     /// # Errors
     /// When an operation could not be recorded. The run then cannot continue.
     pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
-        self.worker.run_in(self.session, end).await
+        self.worker.run_in(self.session, self.late, end).await
     }
 }
 
 /// Starts the clients of all workers, and waits until they are ready, so that their start does not use up the work's
 /// time. After [`PREPARE_LIMIT`], the remaining workers join the work when they are ready.
 pub(crate) async fn prepare(workers: Vec<Worker>) -> Vec<ReadyWorker> {
-    let open = |worker: Worker| ReadyWorker { session: worker.open(), worker };
+    let late = workers.first().and_then(|worker| LateAnswers::new(&worker.context));
+    let open = |worker: Worker| worker.open(late.as_ref());
     let mut workers: Vec<ReadyWorker> = workers.into_iter().map(open).collect();
     let end = Instant::now() + PREPARE_LIMIT;
     for worker in &mut workers {

@@ -6,6 +6,7 @@
 use super::clients::Clients;
 use history::NodeId;
 use parking_lot::Mutex;
+use runner::systems::patience;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -18,25 +19,39 @@ type IdleClients = BTreeMap<Option<NodeId>, Vec<Box<dyn KvClient>>>;
 
 /// Returns clients that are used again if they allow it. `may_redirect` is [`Clients::may_redirect`].
 pub(crate) fn with_reuse(clients: Arc<dyn Clients>, may_redirect: bool) -> Arc<dyn Clients> {
-    Arc::new(ClientPool { clients, may_redirect, idle: Mutex::default() })
+    Arc::new(ClientPool { clients, may_redirect, is_patient: false, idle: Mutex::default() })
 }
 
 struct ClientPool {
     clients: Arc<dyn Clients>,
     may_redirect: bool,
+    /// Whether the clients are for patient workers. A program keeps the timeout that it was told at its start.
+    is_patient: bool,
     idle: Mutex<IdleClients>,
+}
+
+impl ClientPool {
+    fn create(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
+        let create = || self.clients.client(node, reader);
+        if self.is_patient { patience::create_client(create) } else { create() }
+    }
 }
 
 impl Clients for ClientPool {
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
         let idle = self.idle.lock().get_mut(&node).and_then(Vec::pop);
-        idle.unwrap_or_else(|| self.clients.client(node, reader))
+        idle.unwrap_or_else(|| self.create(node, reader))
     }
 
     fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
         // The idle clients are as old as the one that failed.
         self.idle.lock().remove(&node);
-        self.clients.client(node, reader)
+        self.create(node, reader)
+    }
+
+    fn patient(&self) -> Option<Arc<dyn Clients>> {
+        let clients = Arc::clone(&self.clients);
+        Some(Arc::new(Self { clients, is_patient: true, idle: Mutex::default(), ..*self }))
     }
 
     fn may_repeat_forwarded(&self, is_pinned: bool) -> bool {
@@ -71,7 +86,7 @@ impl Clients for ClientPool {
 
 /// A client that is released when it is dropped.
 pub(super) struct HeldClient {
-    /// `None` only during the drop.
+    /// `None` only during the drop, and after [`Self::take`].
     client: Option<Box<dyn KvClient>>,
     node: Option<NodeId>,
     clients: Arc<dyn Clients>,
@@ -80,6 +95,11 @@ pub(super) struct HeldClient {
 impl HeldClient {
     pub(super) fn new(clients: &Arc<dyn Clients>, node: Option<NodeId>, reader: bool) -> Self {
         Self { client: Some(clients.client(node, reader)), node, clients: Arc::clone(clients) }
+    }
+
+    /// Moves the client out. `self` must be replaced before it is used again.
+    pub(super) fn take(&mut self) -> Self {
+        Self { client: self.client.take(), node: self.node, clients: Arc::clone(&self.clients) }
     }
 
     /// Ends the client, and takes one that was never used.

@@ -7,17 +7,20 @@
 //! A client may fail by itself, as on a dead connection. So it is replaced before its failures can accuse a node.
 
 use super::clients::Clients;
+use super::late::{Background, Call};
 use super::leader_search::{LeaderSearch, has_stateless_clients};
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
 use records::recovery::time_between;
 use records::recovery::{UNKNOWN_REDIRECT, is_redirect, is_refusal};
-use runner::recording::recorder::{RecordError, Recorder};
+use records::waits::Timeout;
+use runner::recording::recorder::{OpenOperation, RecordError, Recorder};
+use runner::systems::patience::{self, Patience};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use workloads::{Completion, Invocation, Workload};
+use workloads::{Completion, Invocation, KvClient, Workload};
 
 /// How long the harness waits for a client past its deadline.
 const GRACE: Duration = Duration::from_millis(500);
@@ -179,36 +182,88 @@ impl Session {
         &mut self,
         invocation: &Invocation,
     ) -> Result<Completion, RecordError> {
+        let (operation, request) = self.invoke(invocation).await?;
+        let completion = request.send(&self.context, self.client.as_mut(), invocation).await;
+        self.complete(operation, request, completion)
+    }
+
+    /// Like [`Self::perform`], but an operation that times out moves to the `background` with its client, if there is
+    /// room. The result is then `None`. The session is useless if this is cancelled.
+    pub(super) async fn perform_patiently(
+        &mut self,
+        invocation: &Invocation,
+        background: &mut Background,
+    ) -> Result<Option<Completion>, RecordError> {
+        let (operation, request) = self.invoke(invocation).await?;
+        let context = self.context.clone();
+        let mut client = self.client.take();
+        let invocation = invocation.clone();
+        let patience = Patience::default();
+        let mut call: Call = Box::pin(patience.scope(async move {
+            let completion = request.send(&context, client.as_mut(), &invocation).await;
+            (client, completion)
+        }));
+
+        let (client, completion) = tokio::select! {
+            biased;
+            ended = &mut call => ended,
+            node = patience.overdue() => {
+                if let Some(place) = background.reserve() {
+                    let node = node.or(request.asked);
+                    background.add(place, operation, node, call, patience.clone())?;
+                    self.leave_operation(node);
+                    return Ok(None);
+                }
+                patience.hang_up();
+                call.await
+            }
+        };
+        self.client = client;
+        self.complete(operation, request, completion).map(Some)
+    }
+
+    /// Waits for the client, and records the invocation.
+    async fn invoke(
+        &mut self,
+        invocation: &Invocation,
+    ) -> Result<(OpenOperation, Request), RecordError> {
         self.ready().await;
         self.is_ready = false;
         let asked = self.node.or_else(|| self.client.node());
         let process = self.process_of(invocation);
         let operation = self.context.recorder.invoke(process, invocation, asked)?;
 
-        let deadline = self.context.deadline;
-        let period = self.context.recorder.period_without_message_faults();
-        let answer =
-            workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
-        let answer = self.context.recorder.follow(&operation, answer);
-        let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
-            // If a fault has duplicated a refused write, the other copy may have taken effect.
-            Ok(Completion::Fail { error })
-                if invocation.f != "read"
-                    && is_refusal(&error)
-                    && self.may_be_duplicated(period) =>
-            {
-                Completion::Info { error }
-            }
-            Ok(completion) => completion,
-            Err(_) => Completion::Info { error: "timeout".to_owned() },
+        let may_be_forwarded = self.context.clients.may_repeat_forwarded(self.node.is_some());
+        let request = Request {
+            invoked: operation.invoked(),
+            asked,
+            may_be_repeated: may_be_forwarded && !self.reader && invocation.f != "read",
         };
+        Ok((operation, request))
+    }
 
+    /// Records the outcome, and prepares the next operation.
+    fn complete(
+        &mut self,
+        operation: OpenOperation,
+        request: Request,
+        completion: Completion,
+    ) -> Result<Completion, RecordError> {
         // Prefer the node that the client has ended up with, because it may have moved during the operation.
-        let node = self.client.node().or(asked);
+        let node = self.client.node().or(request.asked);
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         self.search.add(node, &completion, &self.context.recorder);
         self.restart_if_needed(&completion, is_retired);
         Ok(completion)
+    }
+
+    /// Goes on as after a timeout at `node`, without the client and the process of the last operation.
+    fn leave_operation(&mut self, node: Option<NodeId>) {
+        let completion = timed_out();
+        self.client = HeldClient::new(&self.context.clients, self.node, self.reader);
+        self.search.add(node, &completion, &self.context.recorder);
+        let is_retired = true;
+        self.restart_if_needed(&completion, is_retired);
     }
 
     /// Restarts the session if its process `is_retired`, if its failing client is due to be replaced, or if it
@@ -289,14 +344,48 @@ impl Session {
             self.client.stop_retrying();
         }
     }
+}
 
-    /// Returns whether a `message` fault may have duplicated a write that began in `period`. A node may forward the
-    /// write to the leader, which may then refuse one copy and apply the other.
-    fn may_be_duplicated(&self, period: Option<u64>) -> bool {
-        let now = self.context.recorder.period_without_message_faults();
-        let may_repeat = self.context.clients.may_repeat_forwarded(self.node.is_some());
-        may_repeat && !self.reader && (period.is_none() || period != now)
+/// What is known about an operation before it is sent.
+#[derive(Clone, Copy)]
+struct Request {
+    invoked: Nanos,
+    asked: Option<NodeId>,
+    /// Whether this is a write that a node may forward to the leader, where a `message` fault can duplicate it.
+    may_be_repeated: bool,
+}
+
+impl Request {
+    /// Performs the operation, and returns the outcome to record.
+    async fn send(
+        self,
+        context: &WorkerContext,
+        client: &mut dyn KvClient,
+        invocation: &Invocation,
+    ) -> Completion {
+        let WorkerContext { workload, recorder, deadline, .. } = context;
+        let period = recorder.period_without_message_faults();
+        let has_met_message_fault =
+            || period.is_none() || period != recorder.period_without_message_faults();
+
+        let answer = workloads::perform(*workload, client, invocation, *deadline);
+        let answer = recorder.follow(self.invoked, answer);
+        match patience::timeout(*deadline + GRACE, self.asked, answer).await {
+            // If a fault has duplicated a refused write, the other copy may have taken effect.
+            Ok(Completion::Fail { error })
+                if self.may_be_repeated && is_refusal(&error) && has_met_message_fault() =>
+            {
+                Completion::Info { error }
+            }
+            Ok(completion) => completion,
+            Err(_) => timed_out(),
+        }
     }
+}
+
+/// Returns the outcome of an operation that was not answered in time.
+pub(super) fn timed_out() -> Completion {
+    Completion::Info { error: Timeout::ERROR.to_owned() }
 }
 
 /// Allocates a further process for a session, which may be that of a `worker`.

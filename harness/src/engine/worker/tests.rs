@@ -12,8 +12,8 @@ use runner::recording::recorder::RunClock;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
+use workloads::KvClient;
 use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvOperation, Settings};
-use workloads::{Invocation, KvClient};
 
 /// A client that hangs on every third operation, and answers the others immediately.
 struct Flaky {
@@ -447,4 +447,33 @@ async fn the_clients_of_all_workers_start_together_before_the_work() {
     task.await.unwrap().unwrap();
     assert_eq!(context.recorder.len(), 2, "one operation, and none while the next client starts");
     assert!(start.elapsed() < 2 * START, "the end of the work does not wait for a client");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_background_is_bounded_and_empty_after_the_work() {
+    let context = context(&Arc::default());
+    let recorder = &context.recorder;
+    let late = LateAnswers::new(&context).unwrap();
+    let (stop, end) = watch::channel(false);
+    let mut background = Background::new(&late, &context, end);
+    // `Flaky` ignores its deadline, so the session times out after 2.5 s. This one does so sooner.
+    let hasty = WorkerContext { deadline: Duration::ZERO, ..context.clone() };
+    let mut session = Session::open(hasty, None);
+    recorder.recovery().step(recorder.now(), Input::Injected { id: 1, is_handover: false });
+
+    // Every third operation hangs, so 20 do.
+    let mut left_open = 0;
+    for value in 0..60 {
+        let write = Invocation::on_key("write", format!("k{value}"), json!(value));
+        let ended = session.perform_patiently(&write, &mut background).await.unwrap();
+        left_open += u32::from(ended.is_none());
+    }
+    assert_eq!(left_open, 16, "the other four hang up");
+    assert_eq!(recorder.len(), 120 - 16);
+
+    recorder.recovery().step(recorder.now(), Input::Healed { id: 1 });
+    stop.send(true).unwrap();
+    tokio::time::timeout(Duration::from_secs(3), background.drain()).await.unwrap().unwrap();
+    assert_eq!(recorder.len(), 120, "each has ended within about one deadline");
+    assert_eq!(recorder.failing_keys(Duration::ZERO).len(), 16, "their keys must be tried again");
 }

@@ -75,6 +75,7 @@ impl Run {
             injections: &self.injections,
             observations: &self.observations,
             waits: None,
+            timeouts: &[],
             effects: None,
         }
     }

@@ -5,6 +5,7 @@ use faults::{Capability, Cause, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
+use records::waits::Timeout;
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,6 +36,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) observations: &'a [Observation],
     /// The lines of `waits.jsonl`. `None` if the run has no such file.
     pub(crate) waits: Option<&'a [WaitRecord]>,
+    /// The timeouts of the operations that stayed open after them, sorted by invocation.
+    pub(crate) timeouts: &'a [Timeout],
     /// What the operations did, in a run with a model.
     pub(crate) effects: Option<&'a ModelEffects>,
 }
@@ -139,6 +142,7 @@ impl<'a> Facts<'a> {
             injections: &[],
             observations: &[],
             waits: None,
+            timeouts: &[],
             effects: None,
         }
     }
@@ -183,6 +187,17 @@ impl<'a> Facts<'a> {
             WaitRecord::Round { .. } => None,
         });
         LostTime::measured(losses.collect())
+    }
+
+    /// Returns the timeout of an operation that stayed open after it.
+    pub(crate) fn timeout(&self, operation: &Operation) -> Option<Timeout> {
+        let place = self.timeouts.binary_search_by_key(&operation.invoked, |late| late.invoked);
+        Some(self.timeouts[place.ok()?])
+    }
+
+    /// Returns when an operation completed or timed out, whichever came first.
+    pub(crate) fn awaited_until(&self, operation: &Operation) -> Option<Nanos> {
+        self.timeout(operation).map(|timeout| timeout.at).or(completed(operation))
     }
 
     /// Returns when a phase began, or `None` if it was not reached.

@@ -21,6 +21,7 @@ use records::plan::built_in;
 use records::record::read_json;
 use records::recovery::WaitRecord;
 use records::values::exit::{Exit, Failure};
+use records::waits::{Timeout, WaitLine};
 use records::{LineFile, Observation, Observed, Record, Revision, RunFolder, Statement};
 use serde::de::DeserializeOwned;
 use std::fs::File;
@@ -48,6 +49,8 @@ pub struct CheckInput {
     pub statements: Vec<Statement>,
     /// The lines of `waits.jsonl`, if it exists and can be read.
     pub waits: Option<Vec<WaitRecord>>,
+    /// The timeouts in that file, sorted by invocation.
+    pub(super) timeouts: Vec<Timeout>,
     /// The model that the command line names. It replaces the recorded workload.
     pub model: Option<&'static workloads::ExternalModel>,
     /// Warnings about the files.
@@ -100,6 +103,7 @@ impl CheckInput {
             revisions: None,
             statements: Vec::new(),
             waits: None,
+            timeouts: Vec::new(),
             model: None,
             further: FurtherRecords::default(),
             origin: None,
@@ -138,6 +142,7 @@ impl CheckInput {
             injections,
             observations: &self.observations,
             waits: self.waits.as_deref(),
+            timeouts: &self.timeouts,
             effects: None,
         }
     }
@@ -204,7 +209,8 @@ impl CheckInput {
         self.observations =
             loaded.take_lines(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
 
-        self.waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
+        let waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
+        (self.waits, self.timeouts) = split_waits(waits);
         self.statements = lines(
             loaded,
             folder.assertions(),
@@ -390,4 +396,19 @@ fn lines<T: DeserializeOwned>(
 ) -> Option<Vec<T>> {
     let record = LineFile::of_run(path.clone(), field).read();
     loaded.take_lines(path, dependents, record, Vec::len)
+}
+
+/// Separates the timeouts from the other lines of `waits.jsonl`, and sorts them by invocation.
+fn split_waits(lines: Option<Vec<WaitLine>>) -> (Option<Vec<WaitRecord>>, Vec<Timeout>) {
+    let Some(lines) = lines else { return (None, Vec::new()) };
+    let mut waits = Vec::new();
+    let mut timeouts = Vec::new();
+    for line in lines {
+        match line {
+            WaitLine::Wait(wait) => waits.push(wait),
+            WaitLine::Timeout(timeout) => timeouts.push(timeout),
+        }
+    }
+    timeouts.sort_by_key(|timeout| timeout.invoked);
+    (Some(waits), timeouts)
 }

@@ -66,6 +66,12 @@ impl From<tokio_postgres::Error> for SqlError {
     }
 }
 
+impl SqlError {
+    pub(super) fn late() -> Self {
+        Self::Unanswered("no answer in time".to_owned())
+    }
+}
+
 impl From<io::Error> for SqlError {
     fn from(error: io::Error) -> Self {
         Self::Unanswered(error.to_string())
@@ -78,7 +84,7 @@ pub(super) async fn within<T>(
     answer: impl Future<Output = Result<T, SqlError>>,
 ) -> Result<T, SqlError> {
     let answer = tokio::time::timeout(limit, answer).await;
-    answer.map_err(|_| SqlError::Unanswered("no answer in time".to_owned()))?
+    answer.map_err(|_| SqlError::late())?
 }
 
 /// How a session logs in. It holds a password, so it is not `Debug`.

@@ -45,6 +45,15 @@ impl FailingKeys {
         failures.last = failures.last.max(invoked);
     }
 
+    /// Takes the outcome of an operation that stayed open after its timeout until `now`. If a change has not succeeded
+    /// even so, its key may be stuck. No further failures would show that, because the clients leave the key alone.
+    pub(super) fn add_late(&mut self, key: Option<&str>, f: &'static str, kind: Kind, now: Nanos) {
+        if kind != Kind::Ok && f != "read" {
+            // The timeout was the first failure.
+            (1..SUSPICIOUS_FAILURES).for_each(|_| self.add(key, f, kind, now));
+        }
+    }
+
     /// Returns the keys that have failed several times over at least `span`, those with the most failures first.
     pub(super) fn suspects(&self, span: Duration) -> Vec<String> {
         let mut failures_by_key = BTreeMap::new();

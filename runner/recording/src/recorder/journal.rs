@@ -2,6 +2,7 @@
 //! harness, which are not part of the history.
 
 use super::{JsonLines, Recorder};
+use crate::live_recovery::LiveRecovery;
 use history::{Nanos, NodeId};
 use records::recovery::{Input, Progress, WaitRecord};
 use records::values::secrets::Secrets;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 pub struct Journal {
     recorder: Arc<Recorder>,
     lines: JsonLines,
-    waits: Option<JsonLines>,
 }
 
 impl Journal {
@@ -25,20 +25,28 @@ impl Journal {
     /// When the header cannot be written.
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
         let lines = JsonLines::start(file, &ObservationHeader::CURRENT)?;
-        Ok(Self { recorder, lines, waits: None })
+        Ok(Self { recorder, lines })
     }
 
     /// Also writes `waits.jsonl`, to `file`.
     pub fn with_waits(self, file: File) -> io::Result<Self> {
-        Ok(Self { waits: Some(JsonLines::start(file, &serde_json::json!({"waits": 1}))?), ..self })
+        let lines = JsonLines::start(file, &serde_json::json!({"waits": 1}))?;
+        self.recorder.waits.get_or_init(|| lines);
+        Ok(self)
     }
 
     pub fn now(&self) -> Nanos {
         self.recorder.now()
     }
 
+    pub fn recovery(&self) -> &LiveRecovery {
+        self.recorder.recovery()
+    }
+
     pub fn note_wait(&self, wait: WaitRecord) {
-        self.waits.iter().for_each(|lines| lines.append(&wait));
+        if let Some(lines) = self.recorder.waits.get() {
+            lines.append(&wait);
+        }
         if let WaitRecord::Machine(loss) = wait {
             self.recorder.recovery().step(loss.to, Input::Lost(loss));
         }
@@ -71,6 +79,6 @@ impl Journal {
     /// Returns the first write error, if any. Observations after it are missing.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.lines.failure().or_else(|| self.waits.as_ref()?.failure())
+        self.lines.failure().or_else(|| self.recorder.waits.get()?.failure())
     }
 }

@@ -43,10 +43,11 @@ use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use records::recovery::{Attempt, Input, Wait};
 use records::values::secrets::Secrets;
+use records::waits::Timeout;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use workloads::{Completion, Invocation, Properties, Workload};
 
@@ -78,6 +79,8 @@ pub struct Recorder {
     secrets: Secrets,
     recovery: LiveRecovery,
     exchanges: Option<ExchangeLog>,
+    /// The file `waits.jsonl`, once the [`Journal`] has started it.
+    waits: OnceLock<JsonLines>,
     /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
 }
@@ -122,9 +125,16 @@ pub struct OpenOperation {
     value: Value,
     asked: Option<NodeId>,
     invoked: Nanos,
+    /// Whether [`Recorder::time_out`] has counted the operation.
+    has_timed_out: bool,
 }
 
 impl OpenOperation {
+    /// Returns the timestamp of the invocation.
+    pub fn invoked(&self) -> Nanos {
+        self.invoked
+    }
+
     /// Describes the completed operation for the state machine that follows the recovery.
     fn attempt<'a>(
         &'a self,
@@ -176,6 +186,7 @@ impl Recorder {
             secrets: Secrets::known(),
             recovery: LiveRecovery::default(),
             exchanges: None,
+            waits: OnceLock::new(),
             state: Mutex::new(RecorderState {
                 writer,
                 last: None,
@@ -208,10 +219,10 @@ impl Recorder {
         Self { exchanges: is_wanted.then(ExchangeLog::default), ..self }
     }
 
-    /// Waits for the answer to an operation, and keeps what its client sends and receives.
-    pub async fn follow<T>(&self, operation: &OpenOperation, answer: impl Future<Output = T>) -> T {
+    /// Waits for the answer to the operation that was `invoked` then, and keeps what its client sends and receives.
+    pub async fn follow<T>(&self, invoked: Nanos, answer: impl Future<Output = T>) -> T {
         match &self.exchanges {
-            Some(log) => log.record(operation.invoked, answer).await,
+            Some(log) => log.record(invoked, answer).await,
             None => answer.await,
         }
     }
@@ -314,7 +325,29 @@ impl Recorder {
         self.recovery.step(invoked, Input::Invoked);
         let f = invocation.f;
         let key = invocation.key.clone();
-        Ok(OpenOperation { process, f, key, value, asked: node, invoked })
+        Ok(OpenOperation { process, f, key, value, asked: node, invoked, has_timed_out: false })
+    }
+
+    /// Counts `operation` as unanswered by `node`, although it stays open in the history. Its later outcome says nothing
+    /// about the service: it would hide a stall, or be credited to a later period.
+    pub fn time_out(&self, operation: &mut OpenOperation, node: Option<NodeId>) {
+        let at = self.now();
+        let completion = Completion::Info { error: Timeout::ERROR.to_owned() };
+        self.recovery.step(at, Input::Completed(operation.attempt(&completion, node, at)));
+        operation.has_timed_out = true;
+
+        let OpenOperation { process, f, invoked, .. } = *operation;
+        if let Some(waits) = self.waits.get() {
+            waits.append(&Timeout { invoked, at, node });
+        }
+
+        let mut state = self.lock();
+        state.failing_keys.add(operation.key.as_deref(), f, Kind::Info, invoked);
+        state.live_counts.completed(f, Kind::Info, Nanos(at.0.saturating_sub(invoked.0)));
+        // The processes of a client do not overlap, and this one will overlap the next.
+        for processes in state.processes_of_clients.values_mut() {
+            processes.retain(|number| Process::Client(*number) != process);
+        }
     }
 
     /// Records the outcome of `operation`, after the answer was read or the client gave up waiting. `node` is the node
@@ -328,8 +361,11 @@ impl Recorder {
         completion: &Completion,
         node: Option<NodeId>,
     ) -> Result<Completed, RecordError> {
+        let is_in_time = !operation.has_timed_out;
         let ended = self.now();
-        self.recovery.step(ended, Input::Completed(operation.attempt(completion, node, ended)));
+        if is_in_time {
+            self.recovery.step(ended, Input::Completed(operation.attempt(completion, node, ended)));
+        }
 
         let (kind, mut value, mut error) = match completion {
             Completion::Ok(value) => (Kind::Ok, value.clone(), None),
@@ -350,11 +386,15 @@ impl Recorder {
         state.has_wrong_answer |=
             error.as_deref().is_some_and(|error| workloads::wrong_answer(error).is_some());
         // A mismatch is an answer like any other, and says nothing about who accepts writes.
-        if error.as_deref() != Some(workloads::MISMATCH) {
+        if is_in_time && error.as_deref() != Some(workloads::MISMATCH) {
             let is_write = state.service.is_write(operation.f, &value);
             state.service.add(node, is_write, kind, operation.invoked);
         }
-        state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
+        if is_in_time {
+            state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
+        } else {
+            state.failing_keys.add_late(operation.key.as_deref(), operation.f, kind, ended);
+        }
 
         // An operation with an unknown outcome may still take effect, so its process must not invoke another.
         let retired = kind == Kind::Info;
@@ -379,7 +419,9 @@ impl Recorder {
         )?;
 
         let latency = Nanos(time.0 - operation.invoked.0);
-        state.live_counts.completed(operation.f, kind, latency);
+        if is_in_time {
+            state.live_counts.completed(operation.f, kind, latency);
+        }
         Ok(Completed { latency, retired })
     }
 

@@ -7,7 +7,7 @@ use runner::plans::Request;
 use runner::systems::described::ClientKind;
 use runner::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
-    ReplicaState, Role, Route, SharedSystem, System, is_file,
+    ReplicaState, Role, Route, SharedSystem, System, is_file, patience,
 };
 use serde_json::{Value, json};
 use std::future::ready;
@@ -87,6 +87,13 @@ struct FakeClient {
 }
 
 impl FakeClient {
+    fn target(&self) -> NodeId {
+        match self.route {
+            Route::Node(node) => node,
+            Route::Leader => self.cluster.lock().leader,
+        }
+    }
+
     /// Waits for as long as a message takes between the client, `node` and the leader.
     async fn travel(&self, node: NodeId) {
         let time = {
@@ -147,10 +154,7 @@ impl FakeClient {
 
     async fn perform(&mut self, operation: &KvOperation) -> Result<KvAnswer, ClientError> {
         loop {
-            let node = match self.route {
-                Route::Node(node) => node,
-                Route::Leader => self.cluster.lock().leader,
-            };
+            let node = self.target();
             self.asked = Some(node);
             self.travel(node).await;
             if let Some(answer) = self.attempt(node, operation).await? {
@@ -170,9 +174,9 @@ impl KvClient for FakeClient {
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
         let late =
             ClientError { class: ErrorClass::Indefinite, code: "timeout", message: String::new() };
-        Box::pin(
-            async move { timeout(deadline, self.perform(operation)).await.unwrap_or(Err(late)) },
-        )
+        let node = self.target();
+        let answer = patience::timeout(deadline, Some(node), self.perform(operation));
+        Box::pin(async move { answer.await.unwrap_or(Err(late)) })
     }
 
     /// Serves the workloads `api` and `g-set`. In a `g-set`, a node reads its own copy, and has its own order of the elements.

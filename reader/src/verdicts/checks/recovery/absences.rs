@@ -2,7 +2,7 @@
 
 use super::replay;
 use crate::verdicts::evidence::Evidence;
-use crate::verdicts::evidence::facts::{Course, Facts, Injection, completed};
+use crate::verdicts::evidence::facts::{Course, Facts, Injection};
 use faults::class_name;
 use faults::{Link, Receipt};
 use history::{Kind, Nanos, NodeId, Operation};
@@ -260,7 +260,7 @@ impl<'a> Finder<'a> {
         let first = operations.partition_point(|operation| operation.invoked < from);
         let count = operations[first..].partition_point(|operation| operation.invoked < to);
         operations[first..first + count].iter().filter_map(move |operation| {
-            Some(replay::attempt(facts, operation, completed(operation)?))
+            Some(replay::attempt(facts, operation, facts.awaited_until(operation)?))
         })
     }
 }

@@ -1,10 +1,11 @@
 //! Feeds the recorded events of a run to the state machine, in the order of their times.
 
-use crate::verdicts::evidence::facts::{Facts, completed, is_handover};
+use crate::verdicts::evidence::facts::{Facts, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};
 use records::recovery::{Attempt, Claim, Input, Recovery, error_of_declined};
 use records::shards::ShardRecord;
+use records::waits::Timeout;
 use std::collections::BTreeMap;
 
 /// Returns the state machine after all events. Faults and observations come before operations of the same time.
@@ -18,7 +19,7 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
 
     let mut machine = Recovery::new(claim, facts.lost_time());
     let mut cluster_inputs = cluster_inputs.into_iter().peekable();
-    for (time, event) in operation_events(&facts.history.operations) {
+    for (time, event) in operation_events(facts) {
         while let Some((earlier, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {
             machine.step(earlier, input);
         }
@@ -43,12 +44,13 @@ enum OperationEvent<'a> {
 }
 
 /// Returns the events of the operations, sorted by time. Invocations come before completions of the same time.
-fn operation_events(operations: &[Operation]) -> Vec<(Nanos, OperationEvent<'_>)> {
+fn operation_events<'a>(facts: &Facts<'a>) -> Vec<(Nanos, OperationEvent<'a>)> {
+    let operations = &facts.history.operations;
     let invocations =
         operations.iter().map(|operation| (operation.invoked, OperationEvent::Invoked));
     let mut events = Vec::from_iter(invocations);
     for operation in operations {
-        if let Some(time) = completed(operation) {
+        if let Some(time) = facts.awaited_until(operation) {
             events.push((time, OperationEvent::Completed(operation)));
         }
     }
@@ -87,7 +89,8 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
 
 /// Converts a completed operation for the state machine.
 ///
-/// An `ok` that changed nothing becomes a mismatch if the state forced that, and otherwise a refusal.
+/// An `ok` that changed nothing becomes a mismatch if the state forced that, and otherwise a refusal. An operation
+/// that stayed open after its timeout ends there, whatever was answered later.
 pub(super) fn attempt<'a>(
     facts: &Facts<'_>,
     operation: &'a Operation,
@@ -96,7 +99,9 @@ pub(super) fn attempt<'a>(
     let is_declined =
         facts.effects.is_some_and(|effects| effects.declined.contains(&operation.index));
     let mut found_nothing = false;
+    let timeout = facts.timeout(operation);
     let (kind, error) = match &operation.outcome {
+        _ if timeout.is_some() => (Kind::Info, Some(Timeout::ERROR)),
         Outcome::Ok { value, .. } if is_declined => (Kind::Fail, Some(error_of_declined(value))),
         Outcome::Ok { .. } if facts.changed_nothing(operation) => {
             (Kind::Fail, Some(workloads::MISMATCH))
@@ -114,9 +119,9 @@ pub(super) fn attempt<'a>(
         key: operation.key.as_deref(),
         input: &operation.input,
         asked: asked(operation),
-        node: operation.node,
+        node: timeout.map_or(operation.node, |timeout| timeout.node),
         invoked: operation.invoked,
-        ended,
+        ended: timeout.map_or(ended, |timeout| timeout.at),
         kind,
         error: error.unwrap_or_default(),
         found_nothing,

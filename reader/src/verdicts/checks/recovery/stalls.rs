@@ -108,7 +108,8 @@ fn outage<'a>(
     for operation in &facts.history.operations {
         let is_inside =
             from <= operation.invoked && completed(operation).is_some_and(|end| end < to);
-        if is_inside && matches!(operation.outcome, Outcome::Ok { .. }) {
+        let is_in_time = facts.timeout(operation).is_none();
+        if is_inside && is_in_time && matches!(operation.outcome, Outcome::Ok { .. }) {
             served.insert(operation.f.as_str());
         }
     }

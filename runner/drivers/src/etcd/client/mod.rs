@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::retry_timer::RetryTimer;
-use systems::{ClientSettings, Connector};
+use systems::{ClientSettings, Connector, patience};
 use tokio::time::{Instant, timeout};
 use workloads::api::{OFFER, READ, REQUEST};
 use workloads::{
@@ -190,7 +190,7 @@ impl EtcdClient {
         };
         self.asked = Some(node);
         let begin = self.revisions.as_ref().map(|revisions| revisions.now());
-        let answered = timeout(limit, send(node, stub)).await;
+        let answered = patience::timeout(limit, Some(node), send(node, stub)).await;
         let (answer, seen) =
             answered.map_err(|_| AttemptError::new(TIMEOUT, "no answer in time"))??;
         if let (Some(log), Some(begin), Some(seen)) = (&self.revisions, begin, seen) {

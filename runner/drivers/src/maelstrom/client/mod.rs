@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use systems::ClientSettings;
+use systems::{ClientSettings, patience};
 use tokio::time::{Instant, timeout_at};
 use workloads::{BoxFuture, ClientError, Invocation, KvAnswer, KvClient, KvOperation};
 
@@ -70,7 +70,7 @@ impl MaelstromClient {
 
         let message_id = REQUESTS.fetch_add(1, Relaxed);
         body["msg_id"] = json!(message_id);
-        match timeout_at(end, connection.ask(&body, message_id)).await {
+        match patience::timeout_at(end, Some(node), connection.ask(&body, message_id)).await {
             Ok(Ok(body)) => {
                 // Only a connection that has answered is kept. After an error the next request opens a new one.
                 self.connection = Some(connection);

@@ -20,7 +20,7 @@ use history::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use systems::{ClientSettings, Isolation, Role, Route};
+use systems::{ClientSettings, Isolation, Role, Route, patience};
 use tokio::time::Instant;
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, api,
@@ -116,10 +116,14 @@ impl PostgresClient {
 
         let mut is_transaction_closed = true;
         let outcome = match executed {
-            Ok(answer) => match within(time_left(), session.sql.commit()).await {
-                Ok(()) => Ok(answer),
-                Err(error) => Err(after_commit(&error)),
-            },
+            Ok(answer) => {
+                // Only the commit is worth a longer wait. Before it, a hang-up is a definite failure.
+                let commit = patience::timeout_at(end, Some(session.node), session.sql.commit());
+                match commit.await.unwrap_or_else(|_| Err(SqlError::late())) {
+                    Ok(()) => Ok(answer),
+                    Err(error) => Err(after_commit(&error)),
+                }
+            }
             // Without an answer, no rollback is tried: the session is dropped, which closes its connection.
             Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(&error)),
             Err(error) => {

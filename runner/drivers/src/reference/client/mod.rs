@@ -30,12 +30,11 @@ use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::request::Operation;
 use cluster::proto::{self, Consistency, OpenSessionRequest, Request};
 use history::NodeId;
-use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use systems::retry_timer::{RetryTimer, SHORTEST_ATTEMPT};
-use systems::{ClientSettings, Connector};
+use systems::{ClientSettings, Connector, patience};
 use tokio::time::Instant;
 use watch::OpenWatch;
 use workloads::{
@@ -131,8 +130,8 @@ impl ReferenceClient {
         while let Some(left) = retry_timer.left().or(guaranteed_time) {
             guaranteed_time = None;
             let limit = if may_retry { left.min(self.attempt) } else { left };
-            request.deadline_ms = milliseconds(limit);
-            let attempt = self.send(EXECUTE, request.clone(), limit).await.and_then(&convert);
+            request.deadline_ms = milliseconds(patience::announced(limit));
+            let attempt = self.execute(request.clone(), limit).await.and_then(&convert);
             let error = attempt.as_ref().err().cloned();
 
             if let OperationState::Over(outcome) = attempt_log.record(attempt) {
@@ -206,7 +205,9 @@ impl ReferenceClient {
         use proto::open_session_response::Outcome;
         let request =
             OpenSessionRequest { deadline_ms: milliseconds(limit), forward: self.forward };
-        let response: proto::OpenSessionResponse = self.send(OPEN_SESSION, request, limit).await?;
+        let call = self.connection()?.call(OPEN_SESSION, tonic::Request::new(request));
+        let answer = tokio::time::timeout(limit, call).await;
+        let response: proto::OpenSessionResponse = self.response_or_disconnect(answer)?;
         match response.outcome {
             Some(Outcome::Session(id)) if id != 0 => Ok(id),
             Some(Outcome::Error(error)) => Err(answer::of_error(error)),
@@ -214,15 +215,15 @@ impl ReferenceClient {
         }
     }
 
-    /// Makes one call to the node to ask.
-    async fn send<T: Message + Default>(
+    /// Sends a request once, to the node to ask.
+    async fn execute(
         &mut self,
-        path: &'static str,
-        request: impl Message,
+        request: Request,
         limit: Duration,
-    ) -> Result<T, AttemptError> {
-        let call = self.connection()?.call(path, tonic::Request::new(request));
-        let answer = tokio::time::timeout(limit, call).await;
+    ) -> Result<proto::Response, AttemptError> {
+        let (node, _) = self.ask_target()?;
+        let call = self.connection()?.call(EXECUTE, tonic::Request::new(request));
+        let answer = patience::timeout(limit, Some(node), call).await;
         self.response_or_disconnect(answer)
     }
 

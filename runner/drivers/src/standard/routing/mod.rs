@@ -27,7 +27,7 @@ use std::time::Duration;
 use systems::described::protocol::HostNames;
 use systems::described::repeats::{Repeater, RequestId};
 use systems::described::request::{ModelRequest, Request};
-use systems::{ClientNotes, ClientObservers, ClientSettings, Route};
+use systems::{ClientNotes, ClientObservers, ClientSettings, Route, patience};
 use tokio::time::{Instant, timeout_at};
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient,
@@ -418,7 +418,8 @@ impl<T: Transport> RoutingClient<T> {
             Err(why) => return Reply::Error(not_sent(why)),
         };
 
-        let sent = timeout_at(step_deadline(), self.transport.send(&mut connection, call)).await;
+        let answer = self.transport.send(&mut connection, call);
+        let sent = patience::timeout_at(step_deadline(), Some(node), answer).await;
         let reply = match sent {
             Ok(Ok(reply)) => {
                 self.lost.remove(&node);

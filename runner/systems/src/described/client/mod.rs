@@ -15,7 +15,7 @@
 //! - After silence the operation ends as info. The process is killed unless it has said `reuse`, or
 //!   may still be loading its driver. It then gets no operation before its late answer has been read.
 //! - A call returns by its deadline, whatever the process does. Everything is under one timeout,
-//!   including writes.
+//!   including writes. Only the caller's `patience` extends it, and the process then has a longer `attempt_ms`.
 //! - The memory for a process's output is bounded: one line, and the tail of its standard error.
 //!
 //! Output that arrives between two operations is noticed before the next operation, or when the
@@ -31,10 +31,11 @@ mod readiness;
 use super::repeats::{Repeater, RequestId};
 use super::request::{EndedRequest, ModelRequest, Request};
 use crate::process::Program;
-use crate::{ClientNotes, ClientSettings, Finding, Route};
+use crate::{ClientNotes, ClientSettings, Finding, Route, patience};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
 use protocol::{LINE_LIMIT_BYTES, quoted};
+use records::waits::Timeout;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -129,7 +130,8 @@ impl ChildClient {
             Route::Node(node) => Some(node),
             Route::Leader => None,
         };
-        let init = protocol::init(pinned, &settings.addresses, settings.attempt, settings.workload);
+        let attempt = patience::announced(settings.attempt);
+        let init = protocol::init(pinned, &settings.addresses, attempt, settings.workload);
         let nodes = settings.addresses.keys().copied().collect();
         let has_model = settings.workload == workloads::ExternalModel::NAME;
 
@@ -245,7 +247,8 @@ impl ChildClient {
         }
         let request = protocol::request(self.id, fields);
 
-        let reply = timeout_at(deadline, conversation.ask(&request, &*self.notes)).await;
+        let reply = conversation.ask(&request, &*self.notes);
+        let reply = patience::timeout_at(deadline, self.pinned, reply).await;
         let (code, why) = match reply {
             Ok(Reply::Line(line)) => match self.parse_answer(&line, &mut conversation, operation) {
                 Ok(outcome) => {
@@ -272,6 +275,15 @@ impl ChildClient {
                 let how = conversation.process.describe_end().await;
                 let rest = if rest.is_empty() { rest } else { format!(" after {}", quoted(&rest)) };
                 ("client-ended", format!("it {how}{rest}"))
+            }
+            // The process was told a longer timeout, so its silence is no finding. Its end closes its connection.
+            Err(_) if patience::is_patient() => {
+                let message = "no answer in time".to_owned();
+                return Err(ClientError {
+                    class: ErrorClass::Indefinite,
+                    code: Timeout::ERROR,
+                    message,
+                });
             }
             Err(_) => return Err(self.give_up(conversation, &request)),
         };

@@ -1,6 +1,7 @@
 //! Tests with shell scripts as clients: correct ones, and one for each way to break the protocol.
 
 use super::ChildClient;
+use crate::patience::{self, Patience};
 use crate::samples::client_settings;
 use crate::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
 use history::NodeId;
@@ -99,6 +100,30 @@ async fn a_client_that_keeps_to_it_is_asked_again_and_again() {
     drop(client);
     assert_eq!(notes.findings(), Vec::<String>::new());
     assert_eq!(*notes.answers.lock(), 4, "each is an answer, whatever it says");
+}
+
+#[tokio::test]
+async fn a_patient_process_may_answer_late_and_its_silence_is_no_finding() {
+    let line = r#"read init; echo "$init" >&2; read q; sleep 0.3; echo '{"id":1,"type":"ok"}'; read q; read end"#;
+    let (mut client, notes) = patience::create_client(|| client(line, Route::Node(NodeId(1))));
+    client.ready().await;
+    let deadline = Duration::from_millis(50);
+
+    let patience = Patience::default();
+    assert_eq!(patience.scope(client.call(&write(1), deadline)).await, Ok(KvAnswer::Done));
+
+    let patience = Patience::default();
+    let unanswered = write(2);
+    let (ended, ()) = tokio::join!(patience.scope(client.call(&unanswered, deadline)), async {
+        assert_eq!(patience.overdue().await, Some(NodeId(1)));
+        patience.hang_up();
+    });
+    assert!(unknown("timeout")(&ended), "{ended:?}");
+    assert!(!client.is_reusable() && notes.findings().is_empty(), "the process is ended quietly");
+
+    // The process was told to wait for 40 s more than the usual 500 ms.
+    let told = || String::from_utf8_lossy(&notes.said.lock()).contains(r#""attempt_ms":40500"#);
+    until("the first line", told).await;
 }
 
 /// Checks the `init` line and the first request.

@@ -127,6 +127,7 @@ impl Run {
             injections: &self.injections,
             observations: &self.observations,
             waits: self.waits.as_deref(),
+            timeouts: &[],
             effects: self.effects.as_ref(),
         })
     }

@@ -25,6 +25,7 @@ use hyper::{HeaderMap, Request};
 use percent_encoding::percent_decode;
 use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
 use std::time::Duration;
+use systems::patience;
 
 /// `grpc-timeout` has at most eight digits.
 const MAX_TIMEOUT_MS: u128 = 99_999_999;
@@ -73,7 +74,8 @@ pub(super) async fn call(
     let uri = format!("{origin}{}", request.uri());
     *request.uri_mut() = uri.parse().map_err(|_| "no valid host")?;
     // In `grpc-timeout`, `m` stands for milliseconds.
-    let timeout = format!("{}m", call.limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
+    let limit = patience::announced(call.limit);
+    let timeout = format!("{}m", limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
     let timeout = HeaderValue::from_str(&timeout).map_err(|error| error.to_string())?;
     request.headers_mut().entry("grpc-timeout").or_insert(timeout);
 
