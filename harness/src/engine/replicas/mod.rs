@@ -3,9 +3,9 @@
 //! Clients cannot detect that a follower has diverged, because most systems serve all requests from the leader.
 //! Therefore each node is also asked for digests of its own state. Only states at the same index can be compared:
 //!
-//! * [`compare`] asks while clients work, if a node can be asked in advance for its state at a future index.
-//!   It must ask often, because a wrong value is soon overwritten.
-//! * [`Breaks`] stop the clients of any other system now and then, so that its nodes reach the same index.
+//! * [`compare`] asks while clients work. It must ask often, because a wrong value is soon overwritten. If a node cannot
+//!   be asked in advance for its state at a future index, the indexes are equal only by chance (`samples`).
+//! * [`Breaks`] therefore stop the clients of such a system now and then, so that its nodes reach the same index.
 //! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
 //!   entries.
 //!
@@ -13,6 +13,7 @@
 //! the check `recovery` can judge the roles and indexes of the nodes.
 
 mod breaks;
+mod samples;
 
 pub(super) use breaks::Breaks;
 
@@ -20,9 +21,10 @@ use crate::engine::observer::{ClusterView, Nodes};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::Observed;
-use records::recovery::PROBE_START_DELAY;
+use records::recovery::{PROBE_START_DELAY, RecoveryState};
 use runner::recording::recorder::{Journal, Recorder};
-use runner::systems::ReplicaState;
+use runner::systems::{Probe, ReplicaState};
+use samples::{Epoch, Sample, Samples};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +67,8 @@ pub(super) fn compare(
         journal,
         step,
         recent: Mutex::default(),
+        samples: Mutex::default(),
+        started: Instant::now(),
     });
     ids.iter().map(|id| Arc::clone(&shared).follow(*id)).collect()
 }
@@ -79,10 +83,12 @@ struct Comparer {
     step: u64,
     /// The answers for the latest indexes.
     recent: Mutex<BTreeMap<u64, BTreeMap<NodeId, DigestAnswer>>>,
+    samples: Mutex<Samples>,
+    started: Instant,
 }
 
 impl Comparer {
-    /// Polls one node in a loop. Returns only if the system does not support the request.
+    /// Polls one node in a loop, with a new probe after each error.
     async fn follow(self: Arc<Self>, id: NodeId) {
         loop {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -96,11 +102,45 @@ impl Comparer {
                 index = (index / self.step + 1) * self.step;
                 match probe.state_at(index, REACH_LIMIT).await {
                     Ok(Some(state)) => self.add(id, state),
-                    Ok(None) => return,
-                    Err(_) => break,
+                    Ok(None) if self.sample(id, probe.as_mut()).await.is_ok() => {}
+                    Ok(None) | Err(_) => break,
+                }
+                if self.nodes.address(id) != Some(address) {
+                    break;
                 }
             }
         }
+    }
+
+    /// Waits for the next turn, and compares the node's current state if that is sound. All nodes have their turns at the
+    /// same times, so that their indexes are often equal.
+    async fn sample(&self, id: NodeId, probe: &mut dyn Probe) -> Result<(), String> {
+        let late_ns = self.started.elapsed().as_nanos() % PAUSE.as_nanos();
+        tokio::time::sleep(PAUSE - Duration::from_nanos(late_ns as u64)).await;
+        let Some(epoch) = self.epoch_of(id) else { return Ok(()) };
+        let Some(state) = probe.state(ANSWER_LIMIT).await? else { return Ok(()) };
+        if self.epoch_of(id) != Some(epoch) {
+            return Ok(());
+        }
+
+        match self.samples.lock().add(epoch, id, state.index) {
+            Sample::First => self.recent.lock().clear(),
+            Sample::Unusable => {}
+            Sample::Comparable => self.add(id, state),
+        }
+        Ok(())
+    }
+
+    /// Returns the current epoch. Returns `None` during a fault, and if the node may follow another leader.
+    fn epoch_of(&self, id: NodeId) -> Option<Epoch> {
+        let recovery = self.journal.recovery();
+        let leader = self.view.leader();
+        let term = self.view.status(id)?.term;
+        let has_one_log =
+            self.view.leaders().len() <= 1 && leader.is_none_or(|leader| leader.term == term);
+        let is_calm =
+            matches!(recovery.state(), RecoveryState::Recovering | RecoveryState::Healthy);
+        (has_one_log && is_calm).then(|| Epoch { calm_since: recovery.last_change(), leader })
     }
 
     /// Compares a node's state with the other answers for the same index.
@@ -295,7 +335,7 @@ fn first_differing_keys(contents: &[&BTreeMap<String, String>]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use runner::systems::{NodeStatus, Probe};
+    use runner::systems::NodeStatus;
     use std::net::SocketAddr;
     use std::sync::atomic::{AtomicU64, Ordering};
     use workloads::BoxFuture;

@@ -18,12 +18,17 @@ fn diverging_for(time: Duration) -> Simulation {
         .fail_fast()
 }
 
+/// Returns whether a difference involves n2. Of only two nodes at one index, either may be named first.
+fn names_n2(message: &str) -> bool {
+    message.contains("has applied the same entries as") && message.contains("n2")
+}
+
 #[test]
 fn a_difference_that_would_be_repaired_before_the_end_stops_the_run() {
-    // n2 is repaired at 55 s, and the work would last for 70 s. So only a break in the work can see the difference.
+    // n2 is repaired at 55 s, and the work would last for 70 s. So only a comparison in mid-run can see it.
     let run = diverging_for(SECOND * 35).run(FLAGS).expect(Exit::Invalid);
     let message = &run.check("replicas").message;
-    assert!(message.starts_with("n2 has applied the same entries as n1 and n3"), "{message}");
+    assert!(names_n2(message), "{message}");
     assert!(run.took < SECOND * 55, "{:?}", run.took);
 }
 
@@ -34,13 +39,21 @@ fn a_node_that_stays_behind_does_not_hide_a_difference_of_the_others() {
         .at(Duration::ZERO, |cluster| cluster.set_lagging(NodeId(3), true));
     let run = run.run(FLAGS).expect(Exit::Invalid);
     let message = &run.check("replicas").message;
-    assert!(message.starts_with("n2 has applied the same entries as n1 "), "{message}");
+    assert!(names_n2(message), "{message}");
 }
 
 #[test]
-fn a_difference_that_ends_in_the_break_accuses_nobody() {
-    // In a break, a difference is a violation only if it lasts for 10 s.
-    let run = diverging_for(SECOND * 9).run(FLAGS).expect(Exit::Valid);
+fn a_brief_difference_shows_while_clients_work() {
+    // A run without faults takes no breaks, and n2 is repaired long before the end.
+    let run = diverging_for(SECOND * 2).run("--faults none --time 30s").expect(Exit::Invalid);
+    let message = &run.check("replicas").message;
+    assert!(names_n2(message), "{message}");
+    assert!(run.took < SECOND * 23, "{:?}", run.took);
+}
+
+#[test]
+fn equal_replicas_are_compared_throughout_the_faults() {
+    let run = Simulation::of_file("probe = 'x'").printing_digests().run(FLAGS).expect(Exit::Valid);
 
     // The message also counts the comparisons before the last one.
     let message = &run.check("replicas").message;

@@ -1,10 +1,11 @@
-//! The table `client.probe`: a request that asks a node for its role.
+//! The table `client.probe`: a request that asks a node for its role, and perhaps for its index and digest.
 
 use super::condition::{self, Condition};
 use super::connection::Connection;
 use super::grpc::Protos;
 use super::request::{self, RequestTemplate};
 use super::response::ServerAnswer;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use systems::connector::Connector;
 use systems::described::ClientKey;
 use systems::described::protocol::ProtocolSettings;
 use systems::described::repeats::RequestId;
-use systems::{NodeStatus, Probe, Role};
+use systems::{NodeStatus, Probe, ReplicaState, Role};
 use workloads::BoxFuture;
 
-const KEYS: &[&str] = &["leader", "candidate", "term"];
+const KEYS: &[&str] = &["leader", "candidate", "term", "applied", "digest"];
 
 /// Returns the table `client.probe`. Without any of the [`KEYS`], it is the function `probe` of a model.
 pub(super) fn table(client: &ClientKey) -> Option<&ClientKey> {
@@ -28,6 +29,10 @@ pub(super) struct RoleQuery {
     /// Any other success comes from a follower.
     roles: Vec<(Condition, Role)>,
     term: Option<String>,
+    /// The place of the index of the last entry in the node's state.
+    applied: Option<String>,
+    /// The place of a hash of that state.
+    digest: Option<String>,
 }
 
 impl RoleQuery {
@@ -46,13 +51,20 @@ impl RoleQuery {
                 roles.push((Condition::parse(key, message.as_ref())?, role));
             }
         }
-        let term = table.get("term").map(|key| condition::place(key, message.as_ref()));
+
+        let place =
+            |name| table.get(name).map(|key| condition::place(key, message.as_ref())).transpose();
+        let digest = place("digest")?;
+        if digest.is_some() {
+            table.require("applied", r#""/applied""#)?;
+        }
+
         let id = RequestId::of_new_client();
         // Build the request once, so that a mistake in the file shows before the run.
         template
             .build(&|name| id.get(name), None, Duration::ZERO)
             .map_err(|why| table.wrong(&why))?;
-        Ok(Self { template, roles, term: term.transpose()? })
+        Ok(Self { template, roles, term: place("term")?, applied: place("applied")?, digest })
     }
 
     fn role(&self, answer: &ServerAnswer) -> Option<Role> {
@@ -68,6 +80,37 @@ impl RoleQuery {
         let Some(place) = &self.term else { return Some(0) };
         answer.text_at(place)?.parse().ok()
     }
+
+    /// Reads an answer. The error names the part that it lacks.
+    fn read(&self, answer: &ServerAnswer) -> Result<ProbeAnswer, &'static str> {
+        let role = self.role(answer).ok_or("role")?;
+        let term = self.term(answer).ok_or("term")?;
+        let text_at = |place: &Option<String>| answer.text_at(place.as_ref()?);
+        let applied = text_at(&self.applied).and_then(|text| text.parse().ok());
+        let digest = text_at(&self.digest);
+
+        // A spare may have no state. A leader has one, so the file names a wrong place.
+        if role == Role::Leader {
+            if self.applied.is_some() && applied.is_none() {
+                return Err("index");
+            }
+            if self.digest.is_some() && digest.is_none() && applied != Some(0) {
+                return Err("digest");
+            }
+        }
+
+        let status = NodeStatus { applied: applied.unwrap_or(0), ..NodeStatus::of(role, term) };
+        let state = applied.zip(digest).map(|(index, digest)| {
+            let digests = BTreeMap::from([("data".to_owned(), digest)]);
+            ReplicaState { index, digests, content: None }
+        });
+        Ok(ProbeAnswer { status, state })
+    }
+}
+
+struct ProbeAnswer {
+    status: NodeStatus,
+    state: Option<ReplicaState>,
 }
 
 /// Asks one node for its role.
@@ -79,7 +122,11 @@ pub(super) struct RequestProbe {
 }
 
 impl RequestProbe {
-    async fn ask(&mut self, limit: Duration) -> Result<NodeStatus, String> {
+    async fn ask_within(&mut self, limit: Duration) -> Result<ProbeAnswer, String> {
+        tokio::time::timeout(limit, self.ask(limit)).await.map_err(|_| "no answer in time")?
+    }
+
+    async fn ask(&mut self, limit: Duration) -> Result<ProbeAnswer, String> {
         let mut connection = match self.idle.take() {
             Some(connection) => connection,
             None => Connection::open(&self.connector, self.address).await?,
@@ -91,15 +138,21 @@ impl RequestProbe {
         self.idle = Some(connection);
         let lacks =
             |what| format!("the probe got no {what}: {}, {}", answer.code(), answer.quoted());
-        let role = self.query.role(&answer).ok_or_else(|| lacks("role"))?;
-        Ok(NodeStatus::of(role, self.query.term(&answer).ok_or_else(|| lacks("term"))?))
+        self.query.read(&answer).map_err(lacks)
     }
 }
 
 impl Probe for RequestProbe {
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
+        Box::pin(async move { Ok(self.ask_within(limit).await?.status) })
+    }
+
+    fn state(&mut self, limit: Duration) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {
         Box::pin(async move {
-            tokio::time::timeout(limit, self.ask(limit)).await.map_err(|_| "no answer in time")?
+            match self.query.digest {
+                Some(_) => Ok(self.ask_within(limit).await?.state),
+                None => Ok(None),
+            }
         })
     }
 }

@@ -297,6 +297,27 @@ async fn a_probe_reads_the_role_and_the_term() {
     }
 }
 
+#[tokio::test]
+async fn a_probe_reads_the_index_and_the_digest() {
+    let probe = "probe = { method = 'KV/Status', leader = { at = '/role', equals = 1 }, applied = '/term', digest = '/value' }";
+    let system = load(&format!("{STORE}{READ}\n{probe}"), &[]).unwrap();
+    for (message, expected, why) in [
+        (&b"\x0a\x02ab\x30\x04"[..], Some((4, Some("ab"))), "a follower at index 4"),
+        (b"", Some((0, None)), "a spare has no state"),
+        (b"\x28\x01\x30\x04", None, "a leader without a digest shows a mistake in the file"),
+    ] {
+        let server = Server::grpc(Some(message), "0");
+        let mut probe = system.probe(Some(&spec(1)), server.address);
+        let applied = probe.status(PATIENCE).await.ok().map(|status| status.applied);
+        let state = probe.state(PATIENCE).await.ok().flatten();
+        let digest = state.as_ref().map(|state| state.digests["data"].as_str());
+        assert_eq!(applied.map(|index| (index, digest)), expected, "{why}");
+    }
+
+    let without_index = probe.replace("applied = '/term', ", "");
+    assert!(load(&format!("{STORE}{READ}\n{without_index}"), &[]).is_err());
+}
+
 /// Writes files into a new folder, and returns it with the keys that load the last file.
 fn repository(files: &[(&str, &[u8])]) -> (tempfile::TempDir, String) {
     let folder = tempfile::tempdir().unwrap();
