@@ -292,7 +292,9 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
     let ok_during_faults = ok_operations(operations).filter(|(operation, answered)| {
         let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
-        effective.any(|fault| fault.overlaps(operation.invoked, *answered))
+        // A late answer may have needed the heal.
+        facts.timeout(operation).is_none()
+            && effective.any(|fault| fault.overlaps(operation.invoked, *answered))
     });
     let ok_after_heal = facts.last_heal().map_or(0, |healed| {
         ok_operations(operations).filter(|(operation, _)| operation.invoked >= healed).count()
