@@ -75,10 +75,10 @@ impl Worker {
         self.open(None).run(end).await
     }
 
-    /// Starts the client. With `late`, every third writer is patient, so that both those that retry and those that do
-    /// not are among them.
+    /// Starts the client. With `late`, half of the writers are patient. Those with odd numbers do not retry, so both
+    /// halves have odd and even numbers.
     fn open(self, late: Option<&LateAnswers>) -> ReadyWorker {
-        let is_patient = !self.role.reads_only() && self.number % 3 == 1;
+        let is_patient = !self.role.reads_only() && matches!(self.number % 4, 1 | 2);
         let late = late.filter(|_| is_patient).cloned();
         let mut context = self.context.clone();
         if let Some(late) = &late {
