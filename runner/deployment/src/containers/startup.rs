@@ -433,6 +433,11 @@ fn excerpt(log: &Path) -> Vec<String> {
         .take_while(|line| !last.iter().any(|shown| shown.starts_with(line)))
         .map(str::to_owned)
         .collect();
-    lines.extend((!lines.is_empty()).then(|| "…".to_owned()));
+
+    let text = crate::logs::tail(log, 0).unwrap_or_default();
+    let line_count = text.lines().filter(|line| !line.trim().is_empty()).count();
+    if !lines.is_empty() && line_count > lines.len() + last.len() {
+        lines.push("…".to_owned());
+    }
     [lines, last].concat()
 }

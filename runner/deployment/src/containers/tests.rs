@@ -368,15 +368,21 @@ fn a_container_that_fails_is_named_with_its_log() {
     let folder = tempfile::tempdir().unwrap();
     let project = project();
     let containers = containers(folder.path());
-    std::fs::write(&containers[2].log, "no such flag\nusage\n".to_owned() + &"help\n".repeat(9))
-        .unwrap();
     let mut startup = Startup::new(&project, &containers, &policies(["", "always", "no", "", ""]));
-    let failure = startup.observe(2, &exited(3)).unwrap_err();
-    assert_eq!(
-        failure.message,
-        "the container init-1 ended while the project was starting (exit code 3)"
-    );
-    assert_eq!(failure.details, [&["no such flag", "usage", "…"][..], &["help"; 5]].concat());
+    for (help_lines, gap, shown, why) in [
+        (9, &[][..], 9, "no line is left out"),
+        (11, &["…"], 10, "only the last ten lines follow the first two"),
+    ] {
+        let log = "no such flag\nusage\n".to_owned() + &"help\n".repeat(help_lines);
+        std::fs::write(&containers[2].log, log).unwrap();
+        let failure = startup.observe(2, &exited(3)).unwrap_err();
+        assert_eq!(
+            failure.message,
+            "the container init-1 ended while the project was starting (exit code 3)"
+        );
+        let expected = [&["no such flag", "usage"], gap, &vec!["help"; shown]].concat();
+        assert_eq!(failure.details, expected, "{why}");
+    }
     assert!(startup.observe(1, &exited(0)).is_err(), "a node neither completes nor is restarted");
     let unhealthy = startup.observe(3, &running("unhealthy")).unwrap_err();
     assert_eq!(unhealthy.message, "the container peer-1 (n2) is unhealthy");
