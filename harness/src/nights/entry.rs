@@ -1,6 +1,6 @@
 //! The entries of `[[known]]` in a plan, and their conditions: a pattern for the log, and a class of faults.
 
-use reader::verdicts::Doubt;
+use reader::verdicts::{Doubt, Subject};
 use records::values::exit::Failure;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,11 @@ impl KnownEntry {
     /// Returns whether the entry has a pattern for crashes, which is compared with their own output.
     pub(super) fn has_crash_pattern(&self) -> bool {
         self.log.is_some() && self.id.starts_with("crash-")
+    }
+
+    fn is_untested_work(&self) -> bool {
+        let id = self.id.split_once('@').map_or(&*self.id, |(id, _scope)| id);
+        id == Doubt::untested(Subject::Work, "", "").id
     }
 
     pub(super) fn is_doubt(&self) -> bool {
@@ -153,6 +158,13 @@ fn parse(table: &Table) -> Result<(KnownEntry, String), Failure> {
     }
     if doubt.is_some() && (entry.has_conditions() || table.contains_key("id")) {
         return Err(Failure::usage("an entry with `doubt` has no other key than `reason`"));
+    }
+    if entry.is_untested_work() {
+        return Err(Failure::usage(
+            "`untested-work` cannot be listed, because a night that has tested nothing would pass",
+        )
+        .hint("remove the entry; a run goes on after a crash, and after a stall beyond a `recovery_limit`")
+        .hint("if a failure still ends every run, add `seeds`, or leave its class out of `faults`"));
     }
     Ok((entry, optional("reason")?.ok_or_else(|| missing("reason"))?))
 }

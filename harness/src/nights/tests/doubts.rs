@@ -213,6 +213,8 @@ fn a_bad_entry_for_a_doubt_is_refused() {
         (doubt_entry(&lost_id()), "under the wrong key"),
         (format!("{no_kill}fault = 'kill'"), "no other key"),
         (format!("{no_kill}id = '{}'", lost_id()), "no other key"),
+        (doubt_entry("untested-work"), "cannot be listed"),
+        (doubt_entry("untested-work@5d41b0"), "cannot be listed"),
         ("[[known]]\ndoubt = 'untested-kill'".to_owned(), "no `reason`"),
     ] {
         let message = parse("plan", &format!("[[runs]]\n{text}")).unwrap_err().message;
