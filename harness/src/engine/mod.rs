@@ -25,7 +25,8 @@
 //! connects the faults with the run, and `crash_states` starts second servers on what a power loss would have left.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`monitors`). The run then heals,
-//! stops and judges what it has; after a wrong answer, it first makes a last inquiry. A system that is proven to be stuck ends steps 3 and 4.
+//! stops and judges what it has; after a wrong answer, it first makes a last inquiry. Otherwise a node that has
+//! crashed is started again, and so is a stuck cluster (`monitors::cure`). A system that stays stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
@@ -52,7 +53,7 @@ pub(crate) mod worker;
 use crate::engine::observer::Nodes;
 use context::RunContext;
 use faults::PlayedSchedule;
-use monitors::{audits, memory, sampler};
+use monitors::{audits, cure, memory, sampler};
 use nemesis::moments::RunMoments;
 pub(crate) use phases::start::settings as start_settings;
 use phases::start::{self, Launch, RunSetup};
@@ -405,7 +406,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     }
 
     let interrupted = run.signals.reached(1);
-    let stuck = run.nemesis_hooks.overdue();
+    let stuck = cure::hopeless(run);
     let not_a_client = run.notes.not_a_client();
     tokio::select! {
         biased;
@@ -446,8 +447,12 @@ async fn conclude(
     drivers: Drivers,
 ) -> Result<(), Failure> {
     run.deployment.await_services().await;
+    cure::restart_if_stuck(run).await;
     run.enter(Phase::Settle);
-    let rest = run.load.settle(run).await?;
+    let mut rest = run.load.settle(run).await?;
+    if cure::restart_if_stuck(run).await {
+        rest = run.load.settle(run).await?;
+    }
     programs.settle(run, drivers, rest).await;
     run.enter(Phase::FinalReads);
     run.load.final_reads(run).await?;

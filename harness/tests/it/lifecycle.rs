@@ -248,6 +248,16 @@ fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
 }
 
 #[test]
+fn a_crash_at_a_restart_is_a_finding_and_the_fault_is_healed() {
+    // A heal alone has only three attempts.
+    let keys = "start = 'SERVE'\nrestart = 'echo >>tries; test $(wc -l <tries) -gt 4 || kill -SEGV $$; SERVE'";
+    let Some((place, _)) = run(keys, "--schedule kill.toml --min-time 3s") else { return };
+    let verdict = place.latest("verdict.json");
+    assert_eq!(verdict["failures"].as_array().unwrap().len(), 1, "the four crashes are alike");
+    assert_eq!(find_check(&verdict, "recovery")["verdict"], "valid");
+}
+
+#[test]
 fn a_node_that_never_stays_up_does_not_pass() {
     // The first exit comes after the work.
     let keys = "start = 'SERVE'\nrestart = '(SERVE) & sleep 3; exit 3'\nrestart_on = 'failure'\nrecovery_limit = '3s'";

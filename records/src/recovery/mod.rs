@@ -62,6 +62,8 @@ const CLIENTS_PER_LIMIT: u32 = 10;
 const CLIENTS_PER_SILENCE: u32 = 5;
 /// Under load, a lock may be released late. Refusals that last for so many times the limit are the system's own.
 const LIMITS_OF_REFUSALS: u32 = 2;
+/// The id under which the restart of a stuck cluster is active. It disturbs the cluster as a fault does.
+const CURE: u64 = u64::MAX;
 
 /// A line of `waits.jsonl`, after the header `{"waits":1}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -248,6 +250,8 @@ pub struct Recovery {
     is_working: bool,
     /// Whether the last stop has begun. A node that crashes then has served to the end.
     is_stopping: bool,
+    /// Whether a stuck cluster was restarted since the last fault began.
+    was_cure_tried: bool,
     down: BTreeMap<NodeId, ExitCause>,
     service: ServiceDuties,
     keys: KeyDuties,
@@ -277,6 +281,7 @@ impl Recovery {
             Input::Injected { id, is_handover } => {
                 self.begin_period(time, Some(id));
                 self.active.insert(id, is_handover);
+                self.was_cure_tried = false;
             }
             Input::Healed { id } => {
                 self.begin_period(time, Some(id));
@@ -361,6 +366,15 @@ impl Recovery {
                 self.begin_period(time, None);
                 self.service.relapses = relapses;
             }
+            Observed::CureBegan { .. } => {
+                self.begin_period(time, self.period.after);
+                self.active.insert(CURE, false);
+                self.was_cure_tried = true;
+            }
+            Observed::CureEnded => {
+                self.begin_period(time, self.period.after);
+                self.active.remove(&CURE);
+            }
             Observed::RateLowered => self.service.relapses.forgive(),
             Observed::Phase { phase: Phase::Settle } => {
                 self.is_working = false;
@@ -429,6 +443,21 @@ impl Recovery {
         } else {
             RecoveryState::Disturbed
         }
+    }
+
+    /// Returns the nodes that are stuck, if the cluster is overdue and a restart may help. Empty if no delay names a node.
+    pub fn curable_nodes(&self) -> Option<Vec<NodeId>> {
+        let is_whole = self.active.is_empty() && self.down.is_empty();
+        if !is_whole || self.was_cure_tried || self.state() != RecoveryState::Overdue {
+            return None;
+        }
+        let open = self.delays_so_far().into_iter().filter(|delay| !delay.wait.has_ended);
+        let nodes = open.filter_map(|delay| match delay.duty {
+            Duty::Serve(service) | Duty::KeepServing(service) => service.node(),
+            Duty::CatchUp { node, .. } | Duty::Rejoin(node, _) => Some(node),
+            _ => None,
+        });
+        Some(Vec::from_iter(BTreeSet::from_iter(nodes)))
     }
 
     /// Returns whether the system has missed its stated limit in any period.

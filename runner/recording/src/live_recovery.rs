@@ -60,6 +60,10 @@ impl LiveRecovery {
         self.machine.lock().has_open_delay()
     }
 
+    pub fn curable_nodes(&self) -> Option<Vec<NodeId>> {
+        self.machine.lock().curable_nodes()
+    }
+
     pub fn has_lost_node(&self) -> bool {
         self.machine.lock().has_lost_node()
     }

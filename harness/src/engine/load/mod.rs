@@ -211,11 +211,10 @@ impl Load for ClientLoad {
             if !run.nemesis_hooks.has_unhealed() {
                 run.emit(Event::AllHealed { first_ok: settled.first_ok });
             }
-            if !settled.late.is_empty() {
-                self.has_late_nodes.set(true);
-                self.is_silent.set(settled.first_ok.is_none());
-                warn_of_late_nodes(run, &settled.late, limit);
-            }
+            let has_late_nodes = !settled.late.is_empty();
+            self.has_late_nodes.set(has_late_nodes);
+            self.is_silent.set(has_late_nodes && settled.first_ok.is_none());
+            warn_of_late_nodes(run, &settled.late, limit);
 
             // Weak registers get no retries, because their final reads assume that the recovery's writes were the last.
             let weak_model =

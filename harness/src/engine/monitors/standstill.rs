@@ -30,8 +30,10 @@ impl DeadClusterWatch {
     pub(in crate::engine) fn check(&mut self, run: &RunContext<'_>) -> Option<&'static str> {
         let recorder = &run.worker_context.recorder;
         let standstill = self.standstill(run);
-        if standstill >= grace(run.plan) && recorder.recovery().has_lost_node() {
-            return Some("a node is down and does not come back");
+        let has_lost_node =
+            recorder.recovery().has_lost_node() && !run.deployment.has_unsteady_node();
+        if standstill >= grace(run.plan) && has_lost_node {
+            return Some("a node stays down");
         }
         // A late cluster may still return, so it gets its limit twice. Without a claim, the next phase is the second time.
         let limit = run.plan.recovery_limit;

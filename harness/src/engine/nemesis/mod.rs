@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use reader::verdicts::{detail, is_handover};
 use records::Observed;
 use records::event::{Event, Sink};
-use records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
+use records::recovery::{Access, Baseline, Input, time_between};
 use runner::deployment::RunObserver;
 use runner::recording::recorder::{Journal, JsonLines, Recorder};
 use serde_json::Value;
@@ -208,12 +208,6 @@ impl NemesisHooks {
         let waited = self.waiting_since().map(|since| time_between(since, self.recorder.now()));
         waited.is_some_and(|waited| self.recorder.has_expired(waited, limit))
             || self.recorder.recovery().has_missed_limit()
-    }
-
-    /// Completes once the check `recovery` is invalid, and the system is still stuck.
-    pub(super) fn overdue(&self) -> impl Future<Output = ()> + use<> {
-        let recorder = Arc::clone(&self.recorder);
-        until(move || recorder.recovery().state() == RecoveryState::Overdue)
     }
 
     /// Names the clients and their pace. Only nodes with clients of their own are sure to be asked after a fault.

@@ -94,6 +94,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
         sampler.include(deployment.clone());
     }
     record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector), call_watch);
+    deployment.manage_services();
     let record = record_deployment(plan, folder, &deployment)?;
 
     let observer = observer(plan, &deployment, &journal);

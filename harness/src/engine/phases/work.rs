@@ -5,6 +5,7 @@ use crate::engine::EndReason;
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
 use crate::engine::crash_states;
 use crate::engine::live_view;
+use crate::engine::monitors::cure;
 use crate::engine::monitors::fail_fast::{self, WatchResult};
 use crate::engine::monitors::leadership::LeadershipWatch;
 use crate::engine::monitors::standstill::DeadClusterWatch;
@@ -104,10 +105,11 @@ pub(in crate::engine) async fn work(
     };
 
     let interrupted = run.signals.reached(1);
+    let stuck = cure::hopeless(run);
     let played = tokio::select! {
         played = tokio::time::timeout(limit, &mut nemesis) => played,
         // A handover cannot be cancelled, so the nemesis waits for its end.
-        () = run.nemesis_hooks.overdue(), if ending == EndReason::Complete => {
+        () = stuck, if ending == EndReason::Complete => {
             nemesis.abort();
             let _ = nemesis.await;
             return Ok((EndReason::Stuck, None));
@@ -147,6 +149,9 @@ pub(in crate::engine) async fn work(
 /// Enters the phase, and warns if the plan is gentler than usual.
 fn begin(run: &mut RunContext<'_>) {
     run.enter(Phase::Work);
+    if !run.options.fail_fast {
+        run.deployment.restart_after_crashes();
+    }
     if run.deployment.tested_system().profile().clients.detects_repeats {
         run.notes.begin_repeats(never_repeated(run));
     }
@@ -334,8 +339,16 @@ async fn await_end(
             Some(ended) = workers.join_next() => check(ended)?,
             _ = progress.tick() => live_view::show(run, run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
-                // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
+                // No further fault is injected into a cluster that stays stuck. The next phase decides whether it is
+                // a violation.
                 if let Some(why) = standstill.check(run) {
+                    let is_cured = tokio::select! {
+                        is_cured = cure::restart_if_stuck(run) => is_cured,
+                        () = &mut interrupted => return Ok(EndReason::Interrupted),
+                    };
+                    if is_cured {
+                        continue;
+                    }
                     run.warn(format!("the work ended early, because {why}"));
                     return Ok(EndReason::Complete);
                 }

@@ -3,6 +3,7 @@
 mod api;
 mod corruption;
 mod coverage;
+mod crashes;
 mod damage;
 mod explanations;
 mod inquiries;

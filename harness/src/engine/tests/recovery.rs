@@ -12,6 +12,8 @@ use workloads::{KvAnswer, KvOperation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const N3: NodeId = NodeId(3);
+/// The key of a system whose crashed nodes stay down.
+const NO_RESTART: &str = "powers = ['cut', 'pause']\n";
 /// Two brief faults of n2, with a calm period from 2 s to 25 s between them.
 const TWO_FAULTS: &str = "[[entry]]\nat = '1s'\nfault = 'kill'\ntarget = 'n2'\nfor = '1s'\n\
     [[entry]]\nat = '25s'\nfault = 'pause'\ntarget = 'n2'\nfor = '1s'\n";
@@ -141,11 +143,13 @@ fn a_stalled_cluster_ends_its_run_after_twice_its_limit() {
 fn a_lost_node_ends_the_run_unless_the_others_are_still_tested() {
     // The run goes on only if it has other nodes, and no faults to inject.
     for (flags, ends_early) in [("pause", true), ("none --nodes 1", true), ("none", false)] {
-        let system =
-            Simulation::default().at(SECOND * 3, |cluster| cluster.crash(NodeId(1), "bug"));
+        // The restart of the crashed node is given up after 10 s.
+        let system = Simulation::default()
+            .restarting_in(Duration::MAX)
+            .at(SECOND * 3, |cluster| cluster.crash(NodeId(1), "bug"));
         let run =
             system.run(&format!("--time 40s --rate 10 --faults {flags}")).expect(Exit::Invalid);
-        assert_eq!(run.took < SECOND * 25, ends_early, "{flags}: {:?}", run.took);
+        assert_eq!(run.took < SECOND * 35, ends_early, "{flags}: {:?}", run.took);
         assert_ne!(run.check("recovery").verdict(), Verdict::Invalid);
     }
 }
@@ -302,7 +306,7 @@ fn a_silence_accuses_nobody_unless_the_others_claimed_to_serve() {
 #[test]
 fn a_majority_that_lacks_a_crashed_node_need_not_serve() {
     // With n1 cut off and n3 crashed, n2 is alone and cannot take over.
-    let run = Simulation::of_file(LIMIT)
+    let run = Simulation::of_file(&format!("{LIMIT}{NO_RESTART}"))
         .at(SECOND * 3, |cluster| cluster.crash(N3, "bug"))
         .schedule(&fault_of_n1(2, 9, PARTITION))
         .run("--time 13s");
@@ -319,14 +323,16 @@ fn a_silence_after_a_crash_is_noted_but_is_no_second_failure() {
         system.run("--time 16s").expect(Exit::Invalid)
     };
 
+    let keys = &format!("{LIMIT}{NO_RESTART}");
+    let without_limit = &format!("probe = 'x'\n{NO_RESTART}");
     // Each crash is a second and a node. n1 is the leader.
     for (system, crashes, is_noted, why) in [
-        (without_failover(LIMIT), &[(4, 1)][..], true, "no node takes over"),
-        (without_failover(LIMIT), &[(4, 1), (7, 2)], true, "the second crash came too late"),
-        (Simulation::of_file(LIMIT), &[(4, 1)], false, "the others serve"),
-        (Simulation::of_file(LIMIT), &[(4, 1), (4, 2)], false, "a majority has crashed"),
-        (Simulation::of_file(LIMIT), &[(4, 1), (7, 2)], false, "the first node is still down"),
-        (without_failover("probe = 'x'"), &[(4, 1)], true, "a doubt needs no limit"),
+        (without_failover(keys), &[(4, 1)][..], true, "no node takes over"),
+        (without_failover(keys), &[(4, 1), (7, 2)], true, "the second crash came too late"),
+        (Simulation::of_file(keys), &[(4, 1)], false, "the others serve"),
+        (Simulation::of_file(keys), &[(4, 1), (4, 2)], false, "a majority has crashed"),
+        (Simulation::of_file(keys), &[(4, 1), (7, 2)], false, "the first node is still down"),
+        (without_failover(without_limit), &[(4, 1)], true, "a doubt needs no limit"),
     ] {
         let run = after_crashes(system, crashes);
         assert_eq!(doubts(&run, "has succeeded since a crash"), is_noted, "{why}");

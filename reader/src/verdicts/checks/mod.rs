@@ -1,7 +1,7 @@
 //! The list of checks. A check reads the evidence and returns its result, or `None` if it does not apply to the run.
 //!
-//! No check edits the result of another. Only two tables may turn findings into doubts afterwards:
-//! the limits of the harness in `limits`, and the damaged records in `damage`.
+//! No check edits the result of another. Only three rules may turn findings into doubts afterwards: the limits of the
+//! harness in `limits`, crashes beyond the claims in `lost_memory`, and the damaged records in `damage`.
 //!
 //! `progress` asks the checks for the doubts of a run that has not ended. Every other module holds a check.
 
@@ -12,6 +12,7 @@ mod crash_states;
 pub(crate) mod crashes;
 mod damage;
 pub(super) mod limits;
+mod lost_memory;
 mod panics;
 pub(super) mod planted;
 pub(crate) mod power;
@@ -72,6 +73,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
         let is_halted = findings.any(|finding| explains_outage(finding, &evidence.facts));
         let result = check(&Evidence { is_halted, ..*evidence });
         let result = result.map(|result| limits::qualify(result, evidence));
+        let result = result.map(|result| lost_memory::qualify(result, evidence));
         results.extend(result.map(|result| damage::qualify(result, evidence)));
     }
     results

@@ -5,12 +5,21 @@ use records::values::text::duration;
 use records::{ExitCause, Observation, Observed};
 use std::ops::Range;
 
-/// Describes the last exit of a node by itself in `period`, which ends with the failure. Prefers one of `nodes`.
+/// Describes the last restart of a stuck cluster in `period`, which ends with the failure. Without one, describes the
+/// last exit of a node by itself, and prefers one of `nodes`.
 pub(super) fn sentence(
     observations: &[Observation],
     period: Range<Nanos>,
     nodes: &[NodeId],
 ) -> Option<String> {
+    let is_cure = |seen: &&Observation| {
+        matches!(seen.what, Observed::CureBegan { .. }) && period.contains(&seen.time)
+    };
+    if let Some(cure) = observations.iter().rfind(is_cure) {
+        let ago = duration(period.end.0 - cure.time.0);
+        return Some(format!("{}, {ago} before the failure.", cure.what.warning()?));
+    }
+
     let mut exits = Vec::new();
     for Observation { time, what } in observations {
         if let Observed::Exit { node, status, cause, asks_restart, .. } = what

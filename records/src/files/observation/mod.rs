@@ -330,6 +330,10 @@ pub enum Observed {
     },
     /// The load alone kept writes from succeeding, and the clients have almost stopped. The attempt ends here.
     RateLowered,
+    /// The cluster is proven to be stuck, and the harness kills these nodes to start them again.
+    CureBegan { nodes: Vec<NodeId> },
+    /// Those nodes are ready again, or have failed to start.
+    CureEnded,
     /// An attempt at a command failed with a code by which a server blames itself. A later attempt may have succeeded.
     CommandFailed {
         /// The node beside which the command ran. `None` for `setup`.
@@ -354,6 +358,10 @@ impl Observed {
     pub fn warning(&self) -> Option<String> {
         match self {
             Self::Note { text } => Some(text.clone()),
+            Self::CureBegan { nodes } => {
+                let nodes = Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ");
+                Some(format!("the cluster was stuck, so the harness restarted {nodes}"))
+            }
             Self::NoPeerTraffic => Some(
                 "the nodes sent each other nothing in the whole run, so no fault between them could affect them".to_owned(),
             ),

@@ -66,7 +66,7 @@ impl Deployment {
     pub fn resume(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
         self.inner.signal_and_confirm(node, NodeSignal::Continue).or_else(|error| {
             // A process that has exited by itself has run.
-            let pid = self.inner.exited_on_purpose(node).ok_or(error)?;
+            let pid = self.inner.pid_before_restart(node).ok_or(error)?;
             Ok(sighting(node, pid, ProcessState::Running))
         })
     }

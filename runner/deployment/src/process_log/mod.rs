@@ -10,7 +10,7 @@ use super::node_process::NodeProcess;
 use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::fatal_error;
-use records::logs::exit_kind::ExitKind;
+use records::logs::exit_kind::{ExitKind, STEADY};
 use records::logs::has_possible_error;
 use records::logs::is_failed_leak_check;
 use records::recovery::time_between;
@@ -29,6 +29,9 @@ const REMOVED_EXIT_CODES: [i32; 2] = [78, 255];
 const BACKGROUND_NANOS: u64 = 5_000_000_000;
 /// A process that was ready for so long has survived the errors of its start.
 const SURVIVAL_NANOS: u64 = 500_000_000;
+
+/// How often in a row a node is started again after a crash, in its first start, or on a crash state.
+pub(super) const RESTART_LIMIT: usize = 5;
 
 /// A change of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,6 +139,10 @@ pub(super) struct ProcessLog {
     in_background: BTreeSet<NodeId>,
     /// The exit codes after which each node is started again.
     restart_codes: BTreeMap<NodeId, Vec<i32>>,
+    /// Whether a node is started again after a crash.
+    pub(super) restarts_crashes: bool,
+    /// How often each node has crashed since it last stayed up, or since a fault gave it another chance.
+    pub(super) crashes_in_a_row: BTreeMap<NodeId, usize>,
     /// The nodes in which LeakSanitizer could not work at an exit.
     pub(super) unchecked_for_leaks: BTreeSet<NodeId>,
     /// The first ready node that an orderly stop had to kill, with the time that it was given.
@@ -159,6 +166,8 @@ impl ProcessLog {
             refusals: &[Intent::PermitExit],
             in_background: BTreeSet::new(),
             restart_codes: BTreeMap::new(),
+            restarts_crashes: false,
+            crashes_in_a_row: BTreeMap::new(),
             unchecked_for_leaks: BTreeSet::new(),
             forced_shutdown: None,
             clock,
@@ -392,6 +401,13 @@ impl ProcessLog {
             self.in_background.insert(node);
         }
 
+        if state.ready_at.is_some_and(|ready| time_between(ready, at) >= STEADY) {
+            self.crashes_in_a_row.remove(&node);
+        }
+        if cause == ExitCause::Unexplained {
+            *self.crashes_in_a_row.entry(node).or_default() += 1;
+        }
+
         let log = match cause {
             ExitCause::Unexplained | ExitCause::Permitted | ExitCause::NotReady => log,
             ExitCause::Fault | ExitCause::Stop => Vec::new(),
@@ -408,15 +424,23 @@ impl ProcessLog {
         self.restart_codes.get(&node).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether a node has exited in order to be started again. A node that was told to leave, or that may refuse
-    /// damaged files, is left to its fault.
+    /// Returns whether a node has ended by itself, and is to be started again. A node that was told to leave, or that
+    /// may refuse damaged files, is left to its fault.
     pub(super) fn awaits_restart(&self, node: NodeId) -> bool {
         if self.pid(node).is_some() || self.may_exit(node) || self.damaged.contains(&node) {
             return false;
         }
-        self.last_exit(node).is_some_and(|exit| {
-            exit.cause == ExitCause::Permitted && exit.status.is_among(self.restart_codes(node))
-        })
+        let Some(exit) = self.last_exit(node) else { return false };
+        match exit.cause {
+            ExitCause::Permitted => exit.status.is_among(self.restart_codes(node)),
+            ExitCause::Unexplained => {
+                let crashes = self.crashes_in_a_row.get(&node).copied().unwrap_or(0);
+                self.restarts_crashes
+                    && crashes <= RESTART_LIMIT
+                    && !self.in_background.contains(&node)
+            }
+            ExitCause::Fault | ExitCause::Stop | ExitCause::NotReady => false,
+        }
     }
 
     /// Returns for how long the running process of a node has been ready. `None` unless an earlier process was ready too.
@@ -428,10 +452,11 @@ impl ProcessLog {
         is_restarted.then(|| time_between(ready_at, (self.clock)()))
     }
 
-    /// Records that a node which awaits a restart has run out of time.
+    /// Records that a node which keeps exiting on purpose has run out of time.
     pub(super) fn give_up(&mut self, node: NodeId) {
         if self.awaits_restart(node)
             && let Some(last) = self.last_exit(node).cloned()
+            && last.cause == ExitCause::Permitted
         {
             let at = (self.clock)();
             self.push(NodeEvent::Exit(NodeExit { at, cause: ExitCause::NotReady, ..last }));

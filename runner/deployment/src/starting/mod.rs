@@ -8,7 +8,7 @@
 //! | `background` | a command that leaves its server behind and ends |
 //! | `panics` | a node that crashes before any has served, even if it does not end |
 //! | `restart` | later starts, and how long they may take |
-//! | `service` | the order of kinds, and nodes that exit in order to be started again |
+//! | `service` | the order of kinds, and the restarts of nodes that end by themselves |
 //! | `sandbox` | a second server for a node, on a crash state |
 
 mod background;
@@ -58,7 +58,7 @@ impl Deployment {
         let inner = Inner::new(settings, clock, create)?;
         inner.prepare(on_wait)?;
         let processes = inner.spawn_in_order(on_wait)?;
-        inner.await_first(processes, on_wait).inspect(Self::manage_services)
+        inner.await_first(processes, on_wait)
     }
 }
 

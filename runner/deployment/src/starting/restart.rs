@@ -21,7 +21,7 @@ use std::time::Duration;
 use systems::Lifecycle;
 use tokio::time::Instant;
 
-/// The pause between two starts of a node that exits in order to be started again.
+/// The pause between two starts of a node that ends by itself.
 pub(super) const RESTART_PAUSE: Duration = Duration::from_millis(250);
 
 /// What asks for a restart.
@@ -38,7 +38,7 @@ pub(crate) struct ActiveFaults {
     /// Likewise, the nodes that it kills or pauses.
     down: BTreeMap<u64, Vec<NodeId>>,
     /// The node of each restart that is under way. It may have no process yet.
-    restarting: Vec<NodeId>,
+    pub(super) restarting: Vec<NodeId>,
     /// Whether the run is over, so that no node may start.
     pub(crate) is_stopping: bool,
     /// When a fault was last seen in effect, or a node was last started.
@@ -108,13 +108,18 @@ impl Deployment {
             class.is_some_and(|class| class.class().takes_down && !class.class().only_stops);
         let mut faults = self.inner.active_faults.lock();
         faults.calm_since = Instant::now();
+        let crashes = &mut self.inner.process_log.lock().crashes_in_a_row;
         if phase == FaultPhase::Start {
+            crashes.retain(|node, _| !(kills && nodes.contains(node)));
             if class.is_some_and(|fault| fault.class().takes_down) {
                 faults.down.insert(id, nodes.clone());
             }
             // Every active fault has an entry, even if it kills no node.
             faults.killed.insert(id, if kills { nodes } else { Vec::new() });
         } else {
+            // The fault may have caused the crashes, so its heal gives the nodes another chance. Those that it has
+            // killed have just had theirs.
+            crashes.retain(|node, _| kills && nodes.contains(node));
             faults.killed.remove(&id);
             faults.down.remove(&id);
         }
@@ -130,32 +135,23 @@ impl Inner {
 
     /// Starts a node unless it is running, and waits until it is ready.
     pub(crate) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
-        let system = &*self.settings.system;
-        let running = self.process_log.lock().pid(node).map(|pid| NodeProcess { node, pid });
-        match (system.lifecycle(), running) {
-            (Some(lifecycle), _) => self.restart_slowly(node, lifecycle, Requester::Fault),
-            (None, Some(process)) => Ok(process),
-            (None, None) => {
-                self.await_closed_ports(node)?;
-                let process = self.spawn(node, Step::Restart)?;
-                let connected = self.connect(process, Instant::now() + self.ready_limit());
-                connected.map(|()| process).inspect_err(|_| self.kill_unready(process))
-            }
-        }
+        self.restart_for(node, Requester::Fault)
     }
 
-    /// Like [`Self::restart`], for a node that a file describes, which may need several starts.
+    /// Like [`Self::restart`], for any requester. A node may need several starts.
     ///
     /// Meanwhile the node is listed in `restarting`, so that [`Self::calm_time`] counts it as
     /// starting, and not as killed, even while it has no process.
-    pub(super) fn restart_slowly(
+    pub(super) fn restart_for(
         &self,
         node: NodeId,
-        lifecycle: &Lifecycle,
         requester: Requester,
     ) -> Result<NodeProcess, DeployError> {
         self.active_faults.lock().restarting.push(node);
-        let started = self.start_until_ready(node, lifecycle, requester);
+        let started = match self.settings.system.lifecycle() {
+            Some(lifecycle) => self.start_until_ready(node, lifecycle, requester),
+            None => self.start_built_in(node, requester),
+        };
         let restarting = &mut self.active_faults.lock().restarting;
         // Only one entry is removed: a fault and the service manager may both be restarting the node.
         if let Some(place) = restarting.iter().position(|other| *other == node) {
@@ -164,7 +160,30 @@ impl Inner {
         started
     }
 
-    /// Starts a node unless it runs, and again whenever it exits on purpose, until it is ready or overdue.
+    /// Starts a node of a built-in system unless it runs, and again if it crashes before it is ready.
+    fn start_built_in(
+        &self,
+        node: NodeId,
+        requester: Requester,
+    ) -> Result<NodeProcess, DeployError> {
+        if let Some(pid) = self.process_log.lock().pid(node) {
+            return Ok(NodeProcess { node, pid });
+        }
+        loop {
+            let process = self.spawn_if_dead(node, requester)?;
+            let Err(error) = self.connect(process, Instant::now() + self.ready_limit()) else {
+                return Ok(process);
+            };
+            self.kill_unready(process);
+            if !self.process_log.lock().awaits_restart(node) {
+                return Err(error);
+            }
+
+            std::thread::sleep(RESTART_PAUSE);
+        }
+    }
+
+    /// Starts a node of a file unless it runs, and again whenever it awaits that, until it is ready or overdue.
     fn start_until_ready(
         &self,
         node: NodeId,

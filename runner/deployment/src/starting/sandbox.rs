@@ -3,8 +3,8 @@
 //! The sandbox has a supervisor and a packet network of its own, with the addresses and names of the live one. A server
 //! therefore runs with the command and the paths of its node. Its peers refuse all connections.
 
-use super::service::EARLY_RESTART_LIMIT;
 use crate::launcher::{ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step};
+use crate::process_log::RESTART_LIMIT;
 use crate::reads::{ReadWatch, unnoticed};
 use crate::supervisor::Supervisor;
 use crate::supervisor::confinement::{Confinement, SIGNAL_BASE};
@@ -305,7 +305,7 @@ impl SandboxServer<'_> {
 
     /// Starts the ended server again on its files, unless that was done too often. Returns whether it did.
     pub fn restart(&mut self, spec: &NodeSpec) -> io::Result<bool> {
-        if self.restarts == EARLY_RESTART_LIMIT {
+        if self.restarts == RESTART_LIMIT {
             return Ok(false);
         }
         self.restarts += 1;

@@ -1,11 +1,14 @@
-//! Does what a service manager would: starts kinds in order, and starts a node again that has exited on purpose.
+//! Does what a service manager would: starts kinds in order, and starts a node again that has ended by itself.
 //!
-//! Each node with `restart_on` has a thread. The thread leaves the node alone while a fault has taken it down. It gives
-//! up if the node does not stay up within the limit of a restart.
+//! Each node has a task, which leaves the node alone while a fault has taken it down. A node that exits on purpose,
+//! with a code in `restart_on`, must stay up within the limit of a restart. A node that crashes is a finding anyway,
+//! and is given up after [`RESTART_LIMIT`] restarts in a row.
 
 use super::restart::{RESTART_PAUSE, Requester};
 use crate::launcher::{ExitStatus, OnWait, Step};
+use crate::process_log::RESTART_LIMIT;
 use crate::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
+use faults::{Capability, class_name};
 use history::NodeId;
 use records::ExitCause;
 use records::logs::exit_kind::{ExitKind, ORDER_ADVICE, STEADY, restart_advice};
@@ -16,8 +19,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_millis(20);
-/// How often a node is started again in its first start, or on a crash state. A mistake in its file must show soon.
-pub(super) const EARLY_RESTART_LIMIT: usize = 5;
 
 /// The nodes that have exited on purpose, and have not stayed up since.
 #[derive(Default)]
@@ -34,17 +35,38 @@ struct Restarts {
 }
 
 impl Deployment {
-    /// Starts the thread of each node that has `restart_on`.
-    pub(super) fn manage_services(&self) {
-        for node in self.restart_codes().into_keys() {
-            let deployment = Arc::downgrade(&self.inner);
-            std::thread::spawn(move || {
-                // The thread ends when the deployment has been dropped.
-                while deployment.upgrade().inspect(|inner| inner.tend(node)).is_some() {
-                    sleep(RESTART_PAUSE);
+    /// Starts the task of each node. It needs a Tokio runtime, and ends when the deployment has been dropped.
+    pub fn manage_services(&self) {
+        for node in self.nodes() {
+            let weak = Arc::downgrade(&self.inner);
+            tokio::spawn(async move {
+                loop {
+                    tokio::time::sleep(RESTART_PAUSE).await;
+                    let Some(inner) = weak.upgrade() else { return };
+                    if inner.has_ended_lately(node) {
+                        let deployment = Self { inner };
+                        let _ = deployment.spawn_blocking(move |it| it.inner.tend(node)).await;
+                    }
                 }
             });
         }
+    }
+
+    /// Returns whether the system claims that a dead node can be started again.
+    pub fn can_restart(&self) -> bool {
+        let faults = &self.tested_system().profile().faults;
+        faults.capabilities.contains(&Capability::Kill)
+            && faults.why_not_survived(class_name::KILL).is_none()
+    }
+
+    /// From now on, starts a node again after a crash, if the system allows that.
+    pub fn restart_after_crashes(&self) {
+        self.inner.process_log.lock().restarts_crashes = self.can_restart();
+    }
+
+    /// Returns whether some node that has ended may yet return.
+    pub fn has_unsteady_node(&self) -> bool {
+        self.nodes().into_iter().any(|node| self.inner.is_unsteady(node))
     }
 
     /// Returns the nodes that have `restart_on`, with its exit codes.
@@ -71,28 +93,29 @@ impl Deployment {
         Some(error)
     }
 
-    /// Completes when every node that has exited on purpose has stayed up or was given up.
+    /// Completes when every node that has ended by itself has returned or was given up.
     pub async fn await_services(&self) {
         self.await_each(|node| self.inner.is_unsteady(node)).await;
     }
 
-    /// Like [`Self::await_services`], and also waits for the nodes that a fault has just restarted. Their first exit may
-    /// be yet to come.
+    /// Like [`Self::await_services`], and also waits for the nodes with `restart_on` that a fault has just restarted.
+    /// Their first exit may be yet to come.
     pub async fn await_restarted_services(&self) {
         let is_new = |node| {
             let uptime = self.inner.process_log.lock().uptime_after_restart(node);
-            uptime.is_some_and(|uptime| uptime < STEADY)
+            !self.inner.restart_codes(node).is_empty()
+                && uptime.is_some_and(|uptime| uptime < STEADY)
         };
         // In this order, an exit between the two questions is not missed.
         self.await_each(|node| is_new(node) || self.inner.is_unsteady(node)).await;
     }
 
-    /// Waits until `is_awaited` was false once for each node with `restart_on`.
+    /// Waits until `is_awaited` was false once for each node.
     async fn await_each(&self, is_awaited: impl Fn(NodeId) -> bool) {
         let began = Instant::now();
         // A node is given up later on a busy machine, so this limit must grow in the same way.
         let limit = (self.restart_limit() + STEADY) * 2;
-        let mut nodes = Vec::from_iter(self.restart_codes().into_keys());
+        let mut nodes = self.nodes();
         loop {
             nodes.retain(|node| is_awaited(*node));
             if nodes.is_empty() || self.inner.has_expired(began.elapsed(), limit) {
@@ -104,12 +127,17 @@ impl Deployment {
 }
 
 impl Inner {
-    /// Returns whether a node has exited on purpose, and has since neither stayed up nor been given up.
-    fn is_unsteady(&self, node: NodeId) -> bool {
+    /// Returns whether a node awaits a restart, or has exited on purpose and not stayed up since.
+    fn has_ended_lately(&self, node: NodeId) -> bool {
         let awaits_restart = self.process_log.lock().awaits_restart(node);
-        let services = self.services.lock();
-        let has_exited = awaits_restart || services.restarted.contains_key(&node);
-        has_exited && !services.given_up.contains(&node)
+        awaits_restart || self.services.lock().restarted.contains_key(&node)
+    }
+
+    /// Returns whether a node has ended lately or is starting again, and has not been given up.
+    fn is_unsteady(&self, node: NodeId) -> bool {
+        let has_ended = self.has_ended_lately(node);
+        let is_starting = self.active_faults.lock().restarting.contains(&node);
+        (has_ended || is_starting) && !self.services.lock().given_up.contains(&node)
     }
 
     /// Starts every node for the first time, each when those that it starts after are ready.
@@ -173,7 +201,7 @@ impl Inner {
 
     fn has_exited_too_often(&self, node: NodeId) -> bool {
         let exits = self.process_log.lock().exits();
-        exits.iter().filter(|exit| exit.node == node).count() > EARLY_RESTART_LIMIT
+        exits.iter().filter(|exit| exit.node == node).count() > RESTART_LIMIT
     }
 
     /// Names the keys that may cure a node's exit before the work. `None` for a crash, and for nodes without such keys.
@@ -187,7 +215,7 @@ impl Inner {
         }
         let mut advice = Vec::new();
         if self.has_exited_too_often(node) {
-            advice.push(format!("`restart_on` has started it again {EARLY_RESTART_LIMIT} times"));
+            advice.push(format!("`restart_on` has started it again {RESTART_LIMIT} times"));
         } else if kind == ExitKind::Plain && exit.cause == ExitCause::Unexplained {
             advice.push(restart_advice(code));
         }
@@ -206,6 +234,7 @@ impl Inner {
         let log = self.process_log.lock();
         let has_failed = |other| {
             matches!(log.last_cause(other), Some(ExitCause::Unexplained | ExitCause::NotReady))
+                && !log.awaits_restart(other)
         };
         let live = log.live();
         self.settings.nodes.keys().copied().find(|other| {
@@ -232,12 +261,11 @@ impl Inner {
         Ok(())
     }
 
-    /// Starts a node if it has exited on purpose, and notes whether it stays up.
+    /// Starts a node if it has ended by itself, and notes whether it stays up.
     ///
-    /// A series of restarts shares one time limit, which counts from `began`. The series ends once the node has
+    /// A series of exits on purpose shares one time limit, which counts from `began`. The series ends once the node has
     /// stayed up for `STEADY`. If the limit passes first, the node is given up.
     fn tend(&self, node: NodeId) {
-        let Some(lifecycle) = self.settings.system.lifecycle() else { return };
         if self.active_faults.lock().holds(node) {
             return;
         }
@@ -254,11 +282,19 @@ impl Inner {
             services.given_up.remove(&node);
             return;
         }
+        drop(services);
 
+        let has_crashed = self.process_log.lock().last_cause(node) == Some(ExitCause::Unexplained);
+        if has_crashed {
+            // A start that fails is in the process log, by which the run is judged.
+            let _ = self.restart_for(node, Requester::ServiceManager);
+            return;
+        }
+
+        let Some(lifecycle) = self.settings.system.lifecycle() else { return };
         let now = Instant::now();
         let first = Restarts { began: now, last_down: now };
-        let mut began = services.restarted.entry(node).or_insert(first).began;
-        drop(services);
+        let mut began = self.services.lock().restarted.entry(node).or_insert(first).began;
         if self.is_overdue(lifecycle, began) {
             self.give_up(node, lifecycle);
             self.services.lock().given_up.insert(node);
@@ -266,8 +302,7 @@ impl Inner {
         }
 
         if self.await_turn(node).is_ok() {
-            // A start that fails is in the process log, by which the run is judged.
-            let _ = self.restart_slowly(node, lifecycle, Requester::ServiceManager);
+            let _ = self.restart_for(node, Requester::ServiceManager);
         } else if lifecycle.claimed_restart_limit().is_some() {
             // The node was not started, so the wait must not count against it. The limit of the awaited node keeps
             // running, and a node that has missed its limit is not awaited.
@@ -277,10 +312,10 @@ impl Inner {
         self.services.lock().restarted.insert(node, Restarts { began, last_down: Instant::now() });
     }
 
-    /// Returns the ID of the node's last process, if it has exited in order to be started again.
+    /// Returns the ID of the node's last process, if it has ended by itself and is to be started again.
     /// This explains why a signal has missed the node. An exit that is not yet recorded is awaited.
-    pub(crate) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
-        if self.restart_codes(node).is_empty() {
+    pub(crate) fn pid_before_restart(&self, node: NodeId) -> Option<i32> {
+        if self.restart_codes(node).is_empty() && !self.process_log.lock().restarts_crashes {
             return None;
         }
         let running = self.process_log.lock().pid(node);

@@ -1,7 +1,7 @@
 //! Finds a cluster that has stopped taking writes since a minority crashed.
 //!
-//! That is no failure of its own, because the crash may have come before another node was able to take over. But the
-//! crash ends the run, so it can hide that the system never fails over.
+//! That is no failure of its own, because the crash may have come before another node was able to take over. But a
+//! node that stays down ends the run, so it can hide that the system never fails over.
 
 use super::{replay, stalls};
 use crate::verdicts::evidence::facts::{Facts, completed};

@@ -12,7 +12,7 @@ use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::failures::{FailureKind, Finding};
 use crate::verdicts::{Check, CheckName, Doubt, Reason, Subject, Turn, Verdict, Violation};
 use faults::class_name;
-use history::{Kind, NodeId};
+use history::{Kind, Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
 use records::recovery::{Claim, Refusals, Wait, is_redirect, time_between};
@@ -91,6 +91,21 @@ pub(in crate::verdicts) fn add_to(
 /// Returns the case of a failover during a fault of this class.
 fn failover_in(class: &str) -> Subject {
     Subject::Case(format!("failover-in-{class}"))
+}
+
+/// Returns when nodes were ready again after a crash, or after the restart of a stuck cluster.
+fn restarts_outside_faults(facts: &Facts<'_>) -> Vec<Nanos> {
+    let mut crashed = BTreeSet::new();
+    let mut times = Vec::new();
+    for seen in facts.observations {
+        crashed.extend(seen.crash().map(|crash| crash.node));
+        match seen.what {
+            Observed::Ready { node } if crashed.remove(&node) => times.push(seen.time),
+            Observed::CureEnded => times.push(seen.time),
+            _ => {}
+        }
+    }
+    times
 }
 
 /// The absences of a run.
@@ -251,10 +266,11 @@ impl<'a> Review<'a> {
     /// Returns whether the cluster was able to lose a minority when the fault began.
     ///
     /// A node may serve or redirect long before it could take over, as a backup does that is not yet in sync. So the
-    /// nodes must have had their whole `limit` since the last heal.
+    /// nodes must have had their whole `limit` since the last heal or restart.
     fn was_whole(&self, absence: &Absence<'_>, limit: Duration) -> bool {
         let began = absence.fault.began;
         let ends = self.facts.injections.iter().filter_map(|fault| fault.end);
+        let ends = ends.chain(restarts_outside_faults(self.facts));
         let last_heal = ends.filter(|end| *end <= began).max();
         let calm_from = last_heal.or(self.facts.phase(Phase::Work)).unwrap_or_default();
         let calm = Wait { from: calm_from, to: began, has_ended: true };

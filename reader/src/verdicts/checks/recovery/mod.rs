@@ -23,8 +23,9 @@ pub(super) use replay::asked;
 
 use crate::verdicts::causes::advice::READ_LOGS;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Doubt, Subject};
+use crate::verdicts::{Check, CheckName, Doubt, Subject, Verdict};
 use history::{Nanos, NodeId};
+use records::Observed;
 use records::event::Phase;
 use records::plan::KindProfile;
 use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
@@ -79,6 +80,12 @@ pub(super) fn recovery_of(
         None if after_crash.is_empty() => last_period(facts, &machine, &required),
         None => Check::passed(CheckName::Recovery, ""),
     };
+    // The run sees the delays a little differently than its files show them. The restart must not hide a stall.
+    let was_restarted = observations.iter().any(|seen| seen.what == Observed::CureEnded);
+    if was_restarted && after_crash.is_empty() && check.verdict() == Verdict::Valid {
+        let text = "the cluster seemed stuck, and was restarted";
+        check.add_doubt(Doubt::suspicious(text, READ_LOGS));
+    }
     for Check { message, .. } in after_crash {
         check.add_doubt(Doubt::untested(
             Subject::Work,
