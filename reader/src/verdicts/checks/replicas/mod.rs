@@ -40,8 +40,11 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     for observation in facts.observations {
         match &observation.what {
             Observed::Replica { node, index, digests, differing } => {
-                let replica = Replica { node: *node, digests, differing };
-                by_index.entry(*index).or_default().push(replica);
+                // A comparison in mid-run and a break may both have recorded the state.
+                let replicas = by_index.entry(*index).or_default();
+                if !replicas.iter().any(|other| other.node == *node && other.digests == digests) {
+                    replicas.push(Replica { node: *node, digests, differing });
+                }
             }
             Observed::Unsafe { text } => {
                 let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
