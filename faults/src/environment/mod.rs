@@ -129,6 +129,15 @@ pub trait Environment: Send + Sync {
         Box::pin(async { None })
     }
 
+    /// Says whether the run must go on beyond its planned time, because a silence of the nodes may need to be decided.
+    fn prolong(&self, _is_undecided: bool) {}
+
+    /// Returns whether a wait that has lasted for `waited` has had its `limit`, not counting the time that the nodes
+    /// lost to a busy machine. It is true after four times the limit at the latest.
+    fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
+        waited >= limit
+    }
+
     /// Returns a flag that is set while the workload wants no faults. The nemesis then heals all faults at once, and
     /// leaves out those that become due.
     fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {

@@ -22,6 +22,7 @@ mod generator;
 mod healing;
 mod load;
 mod quiet;
+mod roll_call;
 mod rounds;
 mod scope;
 mod sightings;

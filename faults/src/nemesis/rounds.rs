@@ -4,11 +4,14 @@
 //! stuck cluster. Rounds need no such slack, and a stuck cluster stays stuck until the checks detect it.
 //!
 //! The rounds that a plan lists come first, and the `generator` draws the rest. `failover` ends a fault of the leader
-//! when another node has taken over, and `vigil` keeps the leader away until the others serve.
+//! when another node has taken over, and `vigil` keeps the leader away until the others serve. `roll_call` says when
+//! each node must show its state.
 
 use super::generator::Generator;
+use super::roll_call::RollCalls;
+use super::scope::Scope;
 use super::sightings::{Stage, watch_all};
-use super::vigil::{Loss, Vigil};
+use super::vigil::Vigil;
 use super::{Nemesis, PlayedSchedule};
 use crate::classes::registry;
 use crate::disk::WatchCommand;
@@ -100,7 +103,6 @@ impl Nemesis {
             };
             let Some(round) = next else { break };
 
-            let loss = Loss::of(&round);
             let is_measuring = interlude.generator.failover.is_measured_by(&round);
             let mut schedule = round.schedule.clone();
             let leader = match schedule.entries.first_mut() {
@@ -111,10 +113,9 @@ impl Nemesis {
             };
             let watched = if is_measuring { leader } else { None };
             last_id = schedule.renumber(last_id);
-            let mut hold =
-                interlude.vigil.hold(&mut schedule, loss, is_measuring, interlude.left());
-
             let failover = &mut interlude.generator.failover;
+            let mut hold = interlude.vigil.hold(&round.name, &mut schedule, failover.assumed());
+
             let failover_measured = async {
                 let Some(node) = watched else { return pending().await };
                 failover.outlast(&schedule.entries[0], await_takeover(node)).await;
@@ -137,6 +138,10 @@ impl Nemesis {
             if is_measuring {
                 interlude.generator.failover.learn(&schedule.entries[0].fault);
             }
+            if hold.as_ref().is_some_and(|hold| !hold.is_served) {
+                // Each further round of a roll call would meet the same silence.
+                interlude.roll_calls.end();
+            }
             interlude.vigil.learn(hold, round, &receipts);
             played.receipts.extend_from_slice(&receipts);
             played.unhealed.extend(unhealed);
@@ -150,7 +155,8 @@ impl Nemesis {
 struct Interlude<'a> {
     environment: &'a dyn Environment,
     generator: Generator<'a>,
-    vigil: Vigil,
+    vigil: Vigil<'a>,
+    roll_calls: RollCalls,
     listed: VecDeque<&'a Round>,
     timed: &'a [Entry],
     start: Instant,
@@ -163,10 +169,12 @@ struct Interlude<'a> {
 impl<'a> Interlude<'a> {
     fn new(settings: &Settings, playback: &'a Playback, environment: &'a dyn Environment) -> Self {
         let start = Instant::now();
+        let generator = Generator::new(settings, playback, environment);
         Self {
             environment,
-            generator: Generator::new(settings, playback, environment),
-            vigil: Vigil::new(playback),
+            roll_calls: RollCalls::new(generator.called_nodes(), settings.work),
+            generator,
+            vigil: Vigil::new(playback, environment),
             listed: playback.rounds.iter().collect(),
             timed: &playback.timed,
             start,
@@ -190,7 +198,7 @@ impl<'a> Interlude<'a> {
         self.generator.learn(schedule, receipts);
         self.further_end = None;
 
-        if let Some(repetition) = self.vigil.await_repetition(self.left()).await {
+        if let Some(repetition) = self.vigil.await_repetition().await {
             return Some(repetition);
         }
         let is_timed_due = self
@@ -200,7 +208,7 @@ impl<'a> Interlude<'a> {
         if is_timed_due {
             return self.next_timed();
         }
-        let next = self.next_listed(self.left()).or_else(|| self.generator.next(self.left()));
+        let next = self.next_listed(self.left()).or_else(|| self.next_drawn());
         if let Some(round) = next {
             return Some(self.record(round));
         }
@@ -211,9 +219,6 @@ impl<'a> Interlude<'a> {
         loop {
             let (class, left) = environment.further_round().await?;
             self.further_end = Some(Instant::now() + left);
-            if let Some(repetition) = self.vigil.await_repetition(left).await {
-                return Some(repetition);
-            }
             // A replay goes on with the rounds that the original has played at this point.
             let is_listed = self.listed.front().is_some_and(|round| {
                 round.name == Round::WRITTEN || round.schedule.classes().contains(&class.as_str())
@@ -227,6 +232,40 @@ impl<'a> Interlude<'a> {
                 return Some(self.record(round));
             }
         }
+    }
+
+    /// Returns the next round of a roll call, or else draws a round that leaves time for the last roll call. The
+    /// classes that the run must test come before roll calls.
+    fn next_drawn(&mut self) -> Option<Round> {
+        let left = self.left();
+        let failover = self.generator.failover.assumed();
+        if self.generator.has_time_for_roll_call(left) {
+            self.roll_calls.begin_if_due(failover, left);
+        }
+        if let Some(round) = self.next_of_roll_call() {
+            return Some(round);
+        }
+
+        let reserve = self.roll_calls.reserve(failover);
+        if reserve.is_zero() || self.generator.owes_test() {
+            return self.generator.next(left);
+        }
+        self.generator.next(left.saturating_sub(reserve)).or_else(|| {
+            self.roll_calls.begin_last();
+            self.next_of_roll_call().or_else(|| self.generator.next(left))
+        })
+    }
+
+    fn next_of_roll_call(&mut self) -> Option<Round> {
+        let leader = Scope::of_kind(self.generator.called_kind(), self.environment).leader();
+        if !self.roll_calls.needs_round(leader) {
+            return None;
+        }
+        let round = self.generator.roll_call(self.left());
+        if round.is_none() {
+            self.roll_calls.end();
+        }
+        round
     }
 
     /// Takes the next listed round. A written round must end within `left`, and comes again. Any other round has been

@@ -16,7 +16,10 @@ pub(super) struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn of(entry: &Entry, environment: &'a dyn Environment) -> Self {
-        let kind = NodeKind::of(entry, environment.kinds());
+        Self::of_kind(NodeKind::of(entry, environment.kinds()), environment)
+    }
+
+    pub(super) fn of_kind(kind: Option<&'a NodeKind>, environment: &'a dyn Environment) -> Self {
         let nodes = kind.map_or_else(|| environment.nodes(), |kind| kind.nodes.clone());
         Self { environment, kind, nodes }
     }

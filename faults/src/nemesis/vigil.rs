@@ -1,11 +1,9 @@
-//! Keeps a leader away until the other nodes serve, for a system that claims to fail over within a limit.
+//! Keeps a leader away until the other nodes serve, and decides a silence.
 //!
 //! A correct system serves soon, so this costs it little. A silence for the whole limit is a violation only if the
 //! cluster was whole: after an earlier fault, the nodes have that same limit to recover. So a fault that closely
-//! follows another is held only briefly. If it meets silence, it is repeated once, after a rest.
-//!
-//! A failover shows nothing about the loss of several nodes. So a fault that takes a whole minority with the leader is
-//! held too, until the other nodes have served during one.
+//! follows another is held only briefly. If it meets silence, it is repeated once, after a rest. The run waits for
+//! that, even beyond its planned time.
 
 use super::Playback;
 use super::failover::SHORTEST_MARGIN;
@@ -13,160 +11,135 @@ use crate::entry::whole_milliseconds;
 use crate::environment::{Environment, Receipt};
 use crate::schedule::{Round, Schedule};
 use crate::target::Target;
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// A rest or a hold exceeds the limit by one of so many parts, for the time that the nodes lose to a busy machine. A
-/// brief hold takes one such part.
+/// A brief hold takes one of so many parts of the limit, and leaves at least one part.
 const PARTS_OF_LIMIT: u32 = 4;
-/// A brief hold of a minority lasts at least this long. The verdict takes a much shorter silence for an election.
-const LEAST_MINORITY_HOLD: Duration = Duration::from_secs(3);
+/// A brief hold lasts for at least so many failovers, because an election may take several tries.
+const FAILOVERS_PER_HOLD: u32 = 3;
+/// A brief hold lasts at least this long. The verdict takes a much shorter silence for an election.
+const SHORTEST_HOLD: Duration = Duration::from_secs(3);
+/// However busy the machine is, a hold ends after so many times its length.
+const PATIENCE: u32 = 4;
 /// How long after its start a fault is surely in effect. Earlier writes say nothing about it.
 const INJECTION_TIME: Duration = Duration::from_millis(200);
 /// A cluster serves if it has acknowledged a write within this time.
 const RECENT: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
 
-/// What a held fault takes from the cluster.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loss {
-    /// The leader, by a fault of this class.
-    Leader(String),
-    /// The largest minority, by a fault of any class.
-    Minority,
-}
-
 /// Decides which faults are held, and for how long.
-pub(super) struct Vigil {
+pub(super) struct Vigil<'a> {
+    environment: &'a dyn Environment,
     /// `None` if the system claims no limit, or once a silence has lasted for the whole limit.
     limit: Option<Duration>,
     deadline: Duration,
-    /// The losses during which the other nodes have served.
-    served: BTreeSet<Loss>,
     /// When the last fault ended. `None` while the cluster is whole from its start.
     disturbed: Option<Instant>,
     /// A round that met silence, and was too brief to prove anything.
-    suspect: Option<(Round, Loss)>,
+    suspect: Option<Round>,
     has_repeated: bool,
 }
 
 /// A fault that lasts until the other nodes serve.
 pub(super) struct Hold {
-    loss: Loss,
     start: Instant,
     /// When the fault ends if the cluster serves, counted from its start.
     planned: Duration,
-    /// When it ends if the cluster does not serve.
+    /// How long it lasts at least if the cluster does not serve.
     longest: Duration,
     /// Whether a silence until the fault's end is a violation.
     is_proof: bool,
-    is_served: bool,
+    pub(super) is_served: bool,
 }
 
-impl Loss {
-    /// Returns `None` unless the round is a single fault that cuts off, kills or pauses the leader.
-    pub(super) fn of(round: &Round) -> Option<Self> {
-        match &round.schedule.entries[..] {
-            _ if round.name != Round::FAILOVER => None,
-            [entry] if entry.target == Target::LeaderMinority => Some(Self::Minority),
-            [entry] => Some(Self::Leader(entry.fault.clone())),
-            _ => None,
-        }
-    }
-}
-
-impl Vigil {
-    pub(super) fn new(playback: &Playback) -> Self {
+impl<'a> Vigil<'a> {
+    pub(super) fn new(playback: &Playback, environment: &'a dyn Environment) -> Self {
         Self {
+            environment,
             limit: playback.failover_limit,
             deadline: playback.deadline,
-            served: BTreeSet::new(),
             disturbed: (!playback.is_whole_at_start).then(Instant::now),
             suspect: None,
             has_repeated: false,
         }
     }
 
-    /// Lengthens the fault of a round that is about to be played, within `left`. Returns `None` if the round keeps its
-    /// times. A round that `is_measuring` waits for a failover anyway.
+    /// Lengthens the fault of the round `name`, which is about to be played. Returns `None` if the round keeps its times.
     pub(super) fn hold(
         &self,
+        name: &str,
         schedule: &mut Schedule,
-        loss: Option<Loss>,
-        is_measuring: bool,
-        left: Duration,
+        failover: Duration,
     ) -> Option<Hold> {
-        let limit = self.limit?;
+        // Without a limit, only a roll call needs to know whether the other nodes serve.
+        let is_held = name == Round::ROLL_CALL || (name == Round::FAILOVER && self.limit.is_some());
         let [entry] = &mut schedule.entries[..] else { return None };
-        let loss = loss?;
-        if !is_measuring && self.served.contains(&loss) {
+        if !is_held {
             return None;
         }
 
-        let delay = entry.trigger.latest();
-        let left = left.saturating_sub(delay);
-        let is_whole = self.disturbed.is_none_or(|time| time.elapsed() >= with_slack(limit));
-        let is_proof = is_whole && limit + self.deadline <= left;
-        // An operation that begins after the limit must have the time to fail.
-        let whole_wait = with_slack(limit) + self.deadline * 2;
-        let wanted = match loss {
-            _ if is_proof => whole_wait,
-            Loss::Leader(_) => limit.min(left) / PARTS_OF_LIMIT,
-            // An election that needs every remaining node may take several tries.
-            Loss::Minority => (limit.min(left) / 2).max(LEAST_MINORITY_HOLD),
-        };
+        let mut planned = entry.duration;
+        let mut longest = SHORTEST_HOLD.max(failover * FAILOVERS_PER_HOLD);
+        let mut is_proof = false;
+        if let Some(limit) = self.limit {
+            // An operation that begins after the limit must have the time to fail.
+            let whole_wait = limit + INJECTION_TIME + self.deadline * 2;
+            // A longer measurement of the failover would show nothing more.
+            planned = planned.min(whole_milliseconds(whole_wait));
+            is_proof = self.is_whole(limit);
 
-        // A longer measurement would take the time that its repetition needs.
-        let planned = if is_measuring {
-            entry.duration.min(whole_milliseconds(whole_wait))
-        } else {
-            entry.duration
-        };
-        entry.duration = planned.max(whole_milliseconds(wanted.min(left)));
-        let start = Instant::now() + delay;
-        Some(Hold { loss, start, planned, longest: entry.duration, is_proof, is_served: false })
+            let part = limit / PARTS_OF_LIMIT;
+            // An election that needs every remaining node takes more tries.
+            let least = if entry.target == Target::LeaderMinority { part * 2 } else { part };
+            longest = if is_proof { whole_wait } else { longest.clamp(least, limit - part) };
+            self.environment.prolong(true);
+        }
+
+        let longest = longest.max(planned);
+        entry.duration = whole_milliseconds(longest * PATIENCE + SHORTEST_MARGIN);
+        let start = Instant::now() + entry.trigger.latest();
+        Some(Hold { start, planned, longest, is_proof, is_served: false })
+    }
+
+    /// Returns whether the nodes have had their `limit` since the last fault.
+    fn is_whole(&self, limit: Duration) -> bool {
+        self.disturbed.is_none_or(|time| self.environment.has_waited(time.elapsed(), limit))
     }
 
     /// Takes note of a round that has ended.
     pub(super) fn learn(&mut self, hold: Option<Hold>, mut round: Round, receipts: &[Receipt]) {
         self.disturbed = Some(Instant::now());
-        let (Some(hold), [receipt]) = (hold, receipts) else { return };
-        if !receipt.effective {
-            return;
-        }
+        let Some(hold) = hold else { return };
 
-        if hold.is_served {
-            self.served.insert(hold.loss);
-        } else if hold.is_proof {
-            // The violation is proven, so no further fault needs to be held.
+        let is_silent = !hold.is_served && receipts.iter().any(|receipt| receipt.effective);
+        if is_silent && hold.is_proof {
+            // The violation is proven, so no further silence needs to be decided.
             self.limit = None;
-        } else if !self.has_repeated && self.suspect.is_none() {
-            // The silence was too brief to prove anything. The round is repeated once, after a rest.
+        } else if is_silent && self.limit.is_some() && !self.has_repeated {
             round.schedule.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
-            self.served.remove(&hold.loss);
-            self.suspect = Some((round, hold.loss));
+            self.suspect = Some(round);
         }
+        self.environment.prolong(self.suspect.is_some());
     }
 
     /// Rests until the cluster must be whole, and returns the round that met silence. Returns `None` at once if there
-    /// is none, or if its proof would not end within `left`.
-    pub(super) async fn await_repetition(&mut self, left: Duration) -> Option<Round> {
+    /// is none.
+    pub(super) async fn await_repetition(&mut self) -> Option<Round> {
         let limit = self.limit?;
-        let rest = with_slack(limit).saturating_sub(self.disturbed?.elapsed());
-        let needed = rest + limit + self.deadline * 2;
-        let (suspect, loss) = self.suspect.take_if(|_| needed <= left)?;
-
+        let suspect = self.suspect.take()?;
         self.has_repeated = true;
-        self.served.remove(&loss);
-        sleep(rest).await;
+        while !self.is_whole(limit) {
+            sleep(POLL).await;
+        }
         Some(suspect)
     }
 }
 
 impl Hold {
-    /// Completes when the cluster serves, but not before `measured` has completed or the planned time has passed.
+    /// Completes when the cluster serves, but not before `measured` has completed or the planned time has passed. Also
+    /// completes when the cluster has been silent for long enough.
     pub(super) async fn await_service(
         &mut self,
         measured: impl Future<Output = ()>,
@@ -191,9 +164,7 @@ impl Hold {
             }
 
             let earlier = std::mem::replace(&mut writes, environment.acknowledged_writes());
-            // While the heal restarts a minority, the first node that returns may complete a quorum.
-            let is_returning = self.loss == Loss::Minority && self.start.elapsed() > self.longest;
-            if writes > earlier && self.start.elapsed() > INJECTION_TIME && !is_returning {
+            if writes > earlier && self.start.elapsed() > INJECTION_TIME {
                 first_write.get_or_insert_with(Instant::now);
                 last_write = Some(Instant::now());
             }
@@ -205,10 +176,21 @@ impl Hold {
             if is_due && self.is_served && is_serving {
                 return;
             }
+
+            let is_within_margin = first_write.is_some() && !self.is_served;
+            if self.has_expired(environment) && !is_within_margin {
+                return;
+            }
         }
     }
-}
 
-fn with_slack(limit: Duration) -> Duration {
-    limit + limit / PARTS_OF_LIMIT
+    /// Returns whether the fault has lasted for long enough. A proof does not count the time lost to a busy machine.
+    fn has_expired(&self, environment: &dyn Environment) -> bool {
+        let waited = self.start.elapsed();
+        if self.is_proof {
+            environment.has_waited(waited, self.longest)
+        } else {
+            waited >= self.longest
+        }
+    }
 }

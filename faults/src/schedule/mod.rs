@@ -27,6 +27,9 @@ impl Round {
     pub const WRITTEN: &str = "schedule";
     /// The name of a round with a single fault that lasts until another node has taken over from the leader.
     pub const FAILOVER: &str = "failover";
+    /// The name of a round of a roll call. Its single fault lasts until the other nodes serve. The space keeps the
+    /// name apart from those of classes.
+    pub const ROLL_CALL: &str = "roll call";
     /// The name of the round that tests durability by a crash of all nodes.
     pub const OUTAGE: &str = "all-nodes";
 

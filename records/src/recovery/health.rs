@@ -2,20 +2,24 @@
 //!
 //! Clients must have been served since the heal. Nodes that report log indexes must then apply what was committed by
 //! that time. Any other system must look as it did before the first round. `locks` also waits for keys that seem
-//! locked.
+//! locked, and `indexes` for a follower that stands still.
 
+mod indexes;
 mod locks;
 
 use super::service::ServiceDuties;
 use super::{Access, Attempt, Claim, time_between};
 use crate::Role;
 use history::{Nanos, NodeId};
+use indexes::Indexes;
 use locks::Locks;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long to wait for the usual roles once clients are served. The number of leaders may change for good.
 const ROLES_LIMIT: Duration = Duration::from_secs(10);
+/// How long to wait for a follower whose index stands still. By then it has a duty, which makes the next round wait.
+const STANDSTILL_LIMIT: Duration = Duration::from_secs(5);
 
 /// A node's role and log indexes. The indexes are zero if the system reports none.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +53,7 @@ pub(super) struct Health {
     /// `None` until clients are served again.
     target: Option<CatchUpTarget>,
     locks: Locks,
+    indexes: Indexes,
 }
 
 /// What the replicas must apply before the next round.
@@ -66,7 +71,11 @@ impl Health {
         self.target = None;
     }
 
-    pub(super) fn set_status(&mut self, node: NodeId, progress: Option<Progress>) {
+    pub(super) fn set_status(&mut self, node: NodeId, progress: Option<Progress>, claim: &Claim) {
+        let peers = claim.kinds.iter().find(|nodes| nodes.contains(&node));
+        if let (Some(progress), Some(peers)) = (progress, peers) {
+            self.indexes.report(node, progress, peers);
+        }
         self.statuses.remove(&node);
         self.statuses.extend(progress.map(|progress| (node, progress)));
     }
@@ -102,7 +111,13 @@ impl Health {
     fn has_caught_up(&self, now: Nanos, claim: &Claim) -> bool {
         let Some(target) = self.target else { return false };
         if target.index == 0 {
-            return self.has_its_roles() || time_between(target.since, now) >= ROLES_LIMIT;
+            let waited = time_between(target.since, now);
+            // Several leaders may each have a log of their own.
+            let has_one_log = self.baseline.leaders.iter().all(|(_, leaders)| *leaders <= 1);
+            if has_one_log && waited < STANDSTILL_LIMIT && self.indexes.has_standing_follower() {
+                return false;
+            }
+            return self.has_its_roles() || waited >= ROLES_LIMIT;
         }
         claim.replicas.iter().all(|node| {
             self.statuses.get(node).is_some_and(|status| status.applied >= target.index)

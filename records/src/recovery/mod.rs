@@ -304,7 +304,7 @@ impl Recovery {
                 self.shards.add(time, event, since, self.claim.limit, &self.lost);
             }
             Input::Lost(loss) => self.lost.add(loss),
-            Input::Status(node, progress) => self.health.set_status(node, progress),
+            Input::Status(node, progress) => self.health.set_status(node, progress, &self.claim),
             Input::ShardsSettled(are_settled) => self.health.are_shards_settled = Some(are_settled),
             Input::Learned(baseline) => self.health.baseline = baseline,
         }

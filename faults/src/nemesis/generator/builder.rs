@@ -52,9 +52,15 @@ impl Builder<'_> {
         let stirring = if recipe.is_stirred { &STIRRING[..] } else { &[] };
         for step in recipe.steps.iter().chain(stirring) {
             let is_wanted = step.chance.is_none_or(|percent| self.random.chance(percent));
-            let is_added = is_wanted && (0..STEP_DRAWS).any(|_| self.try_to_add(step).is_some());
-            if !is_added && step.chance.is_none() {
-                return None;
+            let count = match step.interval {
+                Some(interval) => self.entries.first()?.duration.as_millis() as u64 / interval,
+                None => u64::from(is_wanted),
+            };
+            for _ in 0..count {
+                let is_added = (0..STEP_DRAWS).any(|_| self.try_to_add(step).is_some());
+                if !is_added && step.chance.is_none() {
+                    return None;
+                }
             }
             self.places.push(self.entries.len().checked_sub(1)?);
         }
@@ -212,6 +218,7 @@ impl Builder<'_> {
         let Pace { failover, .. } = self.pace;
         let work = self.settings.work;
         let shortest = fault.class().shortest_duration;
+        let longest_fault = LONGEST_FAULT.min(work / 5);
         let duration = match step.length {
             Length::Throughout => return self.entries.iter().map(Entry::latest_end).max(),
             // The system has stated how long its own fault lasts.
@@ -228,8 +235,9 @@ impl Builder<'_> {
             }
             Length::Long => {
                 let least = failover.clamp(ms(400), ms(1500));
-                any_magnitude(self.random, least, LONGEST_FAULT.min(work / 5))
+                any_magnitude(self.random, least, longest_fault)
             }
+            Length::Longest => self.random.between(longest_fault * 9 / 10, longest_fault),
         };
         Some(duration.max(ms(1)))
     }

@@ -19,7 +19,7 @@ use crate::class_name::KILL;
 use crate::classes::SmallForm;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Environment, Receipt};
-use crate::fault::Fault;
+use crate::fault::{Fault, NodeKind};
 use crate::random::Random;
 use crate::schedule::settings::{Intensity, Settings};
 use crate::schedule::{Round, Schedule};
@@ -51,6 +51,8 @@ const MOST_ATTEMPTS: u32 = 5;
 const SHORT_ROUND: Duration = Duration::from_secs(3);
 /// Up to this failover time, a short run has room for dozens of elections beside its other faults.
 const QUICK_FAILOVER: Duration = Duration::from_millis(400);
+/// A run of this length has one fault that is about as long as its faults may be.
+const LONG_RUN: Duration = Duration::from_secs(60);
 /// The most classes in a theme. Most bugs need two or three things to meet.
 const THEME_SIZE: usize = 3;
 
@@ -128,10 +130,7 @@ impl<'a> Generator<'a> {
 
     /// Draws a round that ends within `left`. Returns `None` if no row fits.
     pub(super) fn next(&mut self, left: Duration) -> Option<Round> {
-        let owed = self.untested.keys().filter(|class| self.owes_class(class)).count();
-        let owed =
-            owed + self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count() / 2;
-        let is_short = left < (TIME_PER_CLASS + self.failover.assumed()) * MARGIN * owed as u32;
+        let is_short = self.is_short(left);
         let mut weights =
             Vec::from_iter((0..self.table.len()).map(|place| self.weight(place, is_short, left)));
 
@@ -147,6 +146,48 @@ impl<'a> Generator<'a> {
             }
         }
         None
+    }
+
+    /// Returns whether `left` is short for what the run owes.
+    fn is_short(&self, left: Duration) -> bool {
+        let classes = self.untested.keys().filter(|class| self.owes_class(class)).count();
+        let rows = self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count();
+        let owed = classes + rows / 2;
+        left < (TIME_PER_CLASS + self.failover.assumed()) * MARGIN * owed as u32
+    }
+
+    /// Returns whether the run lacks a round without which it cannot be valid.
+    pub(super) fn owes_test(&self) -> bool {
+        self.failover.must_measure()
+            || self.untested.keys().any(|class| self.owes_class(class))
+            || self.table.iter().any(|row| row.recipe.name == Round::OUTAGE && !row.is_played)
+    }
+
+    pub(super) fn has_time_for_roll_call(&self, left: Duration) -> bool {
+        !self.failover.must_measure() && !self.is_short(left)
+    }
+
+    /// Returns the row of the roll call. With shards, no single node leads.
+    fn roll_call_row(&self) -> Option<usize> {
+        if self.playback.has_shards {
+            return None;
+        }
+        self.table.iter().position(|row| row.recipe.name == Round::ROLL_CALL)
+    }
+
+    /// Returns how many nodes a roll call examines, or 0 if the run can have none.
+    pub(super) fn called_nodes(&self) -> usize {
+        self.roll_call_row().map_or(0, |place| self.kinds[self.table[place].kind].nodes)
+    }
+
+    /// Returns the kind of these nodes, if the system has several.
+    pub(super) fn called_kind(&self) -> Option<&NodeKind> {
+        self.kinds[self.table[self.roll_call_row()?].kind].kind.as_ref()
+    }
+
+    /// Returns a round of a roll call that is planned to end within `left`.
+    pub(super) fn roll_call(&mut self, left: Duration) -> Option<Round> {
+        self.play_row(self.roll_call_row()?, 1, left)
     }
 
     /// Draws a round with `class` after the planned time. The rows with a single step take turns, and last ever longer.
@@ -187,6 +228,10 @@ impl<'a> Generator<'a> {
     /// Returns the weight of a row for the next draw. `is_short` says that the time is short for what the run owes.
     fn weight(&self, place: usize, is_short: bool, left: Duration) -> u64 {
         let row = &self.table[place];
+        if row.recipe.name == Round::ROLL_CALL {
+            return 0;
+        }
+
         let is_first_failover =
             self.table.iter().position(|row| row.recipe.name == Round::FAILOVER) == Some(place);
         // A round that has not met the unknown leader is repeated for the next node. With restarts, that would take too long.
@@ -196,10 +241,12 @@ impl<'a> Generator<'a> {
             return FIRST;
         }
 
-        // No other round shows what these two do, and a short run would seldom draw them.
+        // No other round shows what these do, and a short run would seldom draw them.
+        let work = self.kinds[row.kind].work;
         let is_due = match row.recipe.name {
             // The claim `durable` needs this round, and a slow restart may use up the end of the run.
-            Round::OUTAGE => is_short || left < self.kinds[row.kind].work / 2,
+            Round::OUTAGE => is_short || left < work / 2,
+            recipes::LONG_ABSENCE => work >= LONG_RUN && !is_short && left < work * 3 / 4,
             recipes::FOLLOWER_CUT => is_short,
             _ => false,
         };
@@ -389,8 +436,11 @@ fn is_possible(
         Need::Leader | Need::QuickFailover => has_leader,
         // A minority of the nodes may be a majority of a shard.
         Need::Minority => {
+            // Without a limit, a silence proves nothing, and only a roll call has a use for the round.
+            let is_useful = playback.failover_limit.is_some() || recipe.name == Round::ROLL_CALL;
             (2..=settings.budget.down).contains(&minority)
-                && playback.failover_limit.is_some()
+                && has_leader
+                && is_useful
                 && !playback.has_shards
         }
         Need::Outage => playback.tests_outage,

@@ -73,6 +73,8 @@ pub(super) struct Step {
     pub(super) wait: Option<Wait>,
     /// The probability of an optional step, in percent. A round is played even if such a step is impossible.
     pub(super) chance: Option<u64>,
+    /// If set, the step comes once for each such time that the first fault of the round lasts.
+    pub(super) interval: Option<u64>,
 }
 
 /// The class of a step.
@@ -116,6 +118,8 @@ pub(super) enum Length {
     AnyMagnitude,
     /// The same from one failover up to a fifth of the run.
     Long,
+    /// Nearly a fifth of the run.
+    Longest,
     /// From the start of the round until the earlier steps have ended.
     Throughout,
 }
@@ -182,6 +186,7 @@ pub(super) const fn any(class: Choice) -> Step {
         length: Length::Between(100, 125),
         wait: None,
         chance: None,
+        interval: None,
     }
 }
 
@@ -266,6 +271,11 @@ impl Step {
 
     pub(super) const fn awaiting(self, wait: Wait) -> Self {
         Self { wait: Some(wait), ..self }
+    }
+
+    /// Repeats the step about once in each `interval` of the first fault, as far as that is possible.
+    pub(super) const fn every(self, interval: u64) -> Self {
+        Self { interval: Some(interval), ..self.inside(0).sometimes(100) }
     }
 
     /// Makes the step optional. A round has it with this probability, if it is possible.

@@ -1,7 +1,7 @@
 //! Asks the healed cluster for the keys that rest, so that a verdict need not guess what became of a change.
 //!
 //! An *inquiry* reads keys through every node that serves (`panel`), as ordinary operations of the history. It follows
-//! each recovery, and covers the keys that have changed since the last one, and a sample of the others. A key with a
+//! each recovery, and covers the keys that the present leader has yet to show (`changes`), and a sample of the others. A key with a
 //! wrong answer (`watch`) is never written again, and is read until it is right or has stayed wrong for a while. The
 //! last inquiry waits for every node, and the others only for one.
 //! An inquiry that no fault has interrupted is recorded, and the verdict calls a change lost only if one has missed it.
@@ -9,6 +9,7 @@
 //! Transactions are only read, because no single answer of theirs is wrong. Objects that promise less than
 //! linearizability may lag for any time, so only their final reads tell anything.
 
+mod changes;
 mod panel;
 mod watch;
 
@@ -16,7 +17,7 @@ use super::context::RunContext;
 use super::load::SharedGenerator;
 use super::worker::WorkerContext;
 use faults::Random;
-use history::{Event, Nanos, Process};
+use history::{Event, Nanos, NodeId, Process};
 use panel::Panel;
 use parking_lot::Mutex;
 use records::Observed;
@@ -24,7 +25,6 @@ use records::recovery::RecoveryState;
 use runner::deployment::Deployment;
 use runner::recording::recorder::{Journal, RecordError};
 use serde_json::Value;
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -33,12 +33,12 @@ use tokio::time::{Instant, sleep, timeout};
 use watch::AnswerWatch;
 use workloads::{Generator, Invocation};
 
-/// The reads of an inquiry take one of so many parts of the time since the last one, so that they cost few faults.
-const TIME_PARTS: u32 = 20;
+/// The reads of all inquiries take one of so many parts of the time, so that they cost few faults. What one inquiry
+/// does not need is left to later ones, within the following bounds.
+const TIME_PARTS: u32 = 12;
 const SHORTEST_TIME: Duration = Duration::from_millis(25);
-const LONGEST_TIME: Duration = Duration::from_millis(400);
-/// The most keys of each sort in one inquiry: those that have changed, those that have failed, and the others.
-const CHANGED_KEYS: usize = 64;
+const LONGEST_TIME: Duration = Duration::from_millis(800);
+/// The most keys of each further sort in one inquiry: those that have failed, and those that have not changed.
 const FAILED_KEYS: usize = 8;
 const SAMPLED_KEYS: usize = 8;
 /// How long a key is read again while its answers are wrong.
@@ -144,19 +144,26 @@ impl Inquirer {
     }
 
     /// Makes an inquiry whenever the cluster is healthy after a fault or a wrong answer, until `end` becomes true.
-    pub(super) async fn run(self: Arc<Self>, mut end: Receiver<bool>) -> Result<(), RecordError> {
+    pub(super) async fn run(
+        self: Arc<Self>,
+        leader: impl Fn() -> Option<NodeId>,
+        mut end: Receiver<bool>,
+    ) -> Result<(), RecordError> {
         let mut panel = Panel::new(self.context.clone());
         let mut last = Instant::now();
+        let mut unused = Duration::ZERO;
         loop {
             let occasions = tokio::select! {
                 biased;
                 _ = end.wait_for(|ended| *ended) => return Ok(()),
                 occasions = self.next_occasion() => occasions,
             };
-            let time = (last.elapsed() / TIME_PARTS).clamp(SHORTEST_TIME, LONGEST_TIME);
+            let time = (unused + last.elapsed() / TIME_PARTS).clamp(SHORTEST_TIME, LONGEST_TIME);
+            let start = Instant::now();
             let may_go_on =
                 || !*end.borrow() && self.occasions.borrow().fault_events == occasions.fault_events;
-            self.ask(&mut panel, time, &may_go_on).await?;
+            self.ask(&mut panel, leader(), time, &may_go_on).await?;
+            unused = time.saturating_sub(start.elapsed());
             last = Instant::now();
             self.answered.send_replace(occasions);
         }
@@ -192,10 +199,11 @@ impl Inquirer {
         }
     }
 
-    /// Reads the keys that are due for `time`, and the wrong ones for longer.
+    /// Reads the keys that are due under `leader` for `time`, and the wrong ones for longer.
     async fn ask(
         &self,
         panel: &mut Panel,
+        leader: Option<NodeId>,
         time: Duration,
         may_go_on: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), RecordError> {
@@ -203,13 +211,14 @@ impl Inquirer {
         let start = Instant::now();
         panel.begin(&self.deployment.serving(self.deployment.live()));
 
-        let mut asked = Vec::new();
-        for read in self.due_reads() {
+        for read in self.due_reads(leader) {
             if !may_go_on() || start.elapsed() > time {
                 break;
             }
             panel.read(&read).await?;
-            asked.extend(read.key);
+            if let (Some(watch), Some(key)) = (&self.watch, &read.key) {
+                watch.lock().changes.note_read(key, from, leader);
+            }
         }
 
         self.insist(panel, Goal::SomeNode, PATIENCE, may_go_on).await?;
@@ -219,12 +228,7 @@ impl Inquirer {
 
         let Some(watch) = &self.watch else { return Ok(()) };
         self.journal.record(Observed::Asked { from, is_final: false });
-        // A key stays marked as changed if it was not asked for, or has changed since the inquiry began.
-        let has_read_all = {
-            let changed = &mut watch.lock().changed;
-            changed.retain(|key, time| *time >= from || !asked.contains(key));
-            changed.values().all(|time| *time >= from)
-        };
+        let has_read_all = watch.lock().changes.are_read_until(from);
 
         // Fewer keys come to rest for as long as the inquiries do not keep up.
         if has_read_all {
@@ -234,15 +238,13 @@ impl Inquirer {
     }
 
     /// Returns the reads of an inquiry. The sorts of keys take turns, because the time may not suffice for all.
-    fn due_reads(&self) -> Vec<Invocation> {
+    fn due_reads(&self, leader: Option<NodeId>) -> Vec<Invocation> {
         let mut random = self.random.lock();
         let Some(watch) = &self.watch else { return self.generator().sample_reads(random.draw()) };
+        let nodes = self.deployment.nodes().len();
         let mut watch = watch.lock();
-        let mut changed = Vec::from_iter(std::mem::take(&mut watch.changed));
-        changed.sort_by_key(|(_, time)| Reverse(*time));
-        changed.truncate(CHANGED_KEYS);
-        watch.changed.extend(changed.iter().cloned());
-        let mut turns = Vec::from_iter(changed.iter().map(|(key, _)| key).enumerate());
+        let changed = watch.changes.due(leader, nodes);
+        let mut turns = Vec::from_iter(changed.iter().enumerate());
         let failed = watch.failed.iter().rev().take(FAILED_KEYS);
         let sampled = (0..SAMPLED_KEYS)
             .filter_map(|_| watch.keys.get(random.below(watch.keys.len() as u64) as usize));

@@ -3,6 +3,7 @@
 //! The watch compares by real time alone, and so decides at once, before the next write can replace the evidence. It
 //! only chooses which keys are retired and read again. The verdict comes from the checker.
 
+use super::changes::Changes;
 use history::{Event, Kind, Nanos, NodeId, Process};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -64,6 +65,8 @@ struct KeyState {
     cells: BTreeMap<Option<i64>, Cell>,
     /// The least value of a counter.
     sum: i64,
+    /// The last answer to a read of a register, unless a change has ended since.
+    last_read: Option<Value>,
     /// When the last read began whose answer was right.
     seen_right: Option<Nanos>,
     /// The times of the first and the last wrong answer of each node. A right answer removes the node.
@@ -84,8 +87,7 @@ pub(super) struct AnswerWatch {
     states: HashMap<String, KeyState>,
     /// All keys, in the order of their first use.
     pub(super) keys: Vec<String>,
-    /// The keys that were changed since they were last asked for, with the time of the last change.
-    pub(super) changed: BTreeMap<String, Nanos>,
+    pub(super) changes: Changes,
     /// The keys that have shown a wrong answer, in that order.
     pub(super) failed: Vec<String>,
     /// The keys whose last answer was wrong.
@@ -102,7 +104,7 @@ impl AnswerWatch {
             pending: HashMap::new(),
             states: HashMap::new(),
             keys: Vec::new(),
-            changed: BTreeMap::new(),
+            changes: Changes::default(),
             failed: Vec::new(),
             suspects: BTreeSet::new(),
             has_long_lag: false,
@@ -137,7 +139,7 @@ impl AnswerWatch {
         let Some(pending) = self.pending.remove(&event.process) else { return false };
         let is_change = !matches!(event.f.as_str(), "read" | "contains");
         if is_change {
-            self.changed.insert(key.clone(), event.time);
+            self.changes.add(key, event.time);
         }
 
         // No pending operation began before `oldest`, so versions that were replaced earlier can be dropped.
@@ -152,6 +154,16 @@ impl AnswerWatch {
         let is_answered_read = event.f == "read" && event.kind == Kind::Ok;
         if is_answered_read {
             self.has_long_lag |= state.note_node(event, is_right) >= LONG_LAG_NANOS;
+        }
+
+        // A change with an unknown outcome may show only now, and only in the copy of this node.
+        if is_change {
+            state.last_read = None;
+        } else if is_answered_read && self.object == Object::Register {
+            let earlier = state.last_read.replace(event.value.clone());
+            if earlier.is_some_and(|earlier| earlier != event.value) {
+                self.changes.add(key, event.time);
+            }
         }
 
         if !is_right {

@@ -71,6 +71,8 @@ pub(super) struct NemesisHooks {
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
     pub(super) activity: watch::Sender<Activity>,
+    /// Whether the run must go on, because a silence of the nodes may need to be decided.
+    pub(super) is_undecided: watch::Sender<bool>,
     work: Duration,
     healed: Arc<Notify>,
     state: Arc<Mutex<HookState>>,
@@ -129,6 +131,7 @@ impl NemesisHooks {
             receipts,
             sink: Arc::clone(sink),
             activity,
+            is_undecided: watch::Sender::default(),
             work,
             healed,
             state,
@@ -467,6 +470,14 @@ impl RunObserver for NemesisHooks {
         let Some(node) = kind.nodes.first() else { return 0 };
         let unprobed = if self.kinds[0].nodes.contains(node) { self.unprobed_changes() } else { 0 };
         self.view_of(*node).watch_leader_changes() + unprobed
+    }
+
+    fn prolong(&self, is_undecided: bool) {
+        self.is_undecided.send_replace(is_undecided);
+    }
+
+    fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
+        self.recorder.has_expired(waited, limit)
     }
 
     fn change_load(&self, load: LoadChange) {

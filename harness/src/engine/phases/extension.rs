@@ -2,7 +2,7 @@
 //!
 //! After the planned time, the checks say which doubts the files of the run still leave. Each doubt gets a few turns: a
 //! further round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
-//! A run that has failed gets no turn.
+//! A run that has failed gets no turn. Any run, even one with `--time`, waits until a silence of the nodes is decided.
 
 use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
@@ -13,6 +13,7 @@ use records::event::Event;
 use records::values::duration::text;
 use runner::plans::Plan;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -22,6 +23,9 @@ const TURNS: u32 = 8;
 const ROUND_WAIT: Duration = Duration::from_secs(1);
 /// The limit of [`schedule_wait`].
 const SCHEDULE_WAIT: Duration = Duration::from_secs(10);
+/// A silence is decided within so many times the limit: a brief fault, a recovery, a rest and a long fault, each of
+/// which a busy machine may make four times as long.
+const LIMITS_PER_DECISION: u32 = 16;
 /// A history with more events is not read early, because that would take the memory of the final check.
 const MAX_EVENTS: u64 = 1_000_000;
 
@@ -40,6 +44,29 @@ pub(super) fn schedule_wait(plan: &Plan) -> Duration {
 
 /// Completes when the work that began at `start` should end.
 pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
+    await_enough(run, start).await;
+    await_decision(run).await;
+}
+
+/// Waits while the nemesis finds out whether the other nodes serve without a minority.
+async fn await_decision(run: &RunContext<'_>) {
+    let Some(limit) = run.plan.failover_limit() else { return };
+    let mut flag = run.nemesis_hooks.is_undecided.subscribe();
+    let mut decided = pin!(async { drop(flag.wait_for(|is_undecided| !is_undecided).await) });
+    if timeout(ROUND_WAIT, &mut decided).await.is_ok() {
+        return;
+    }
+
+    let limit_text = text(limit);
+    run.emit(Event::Warning(format!(
+        "writes have stopped during the loss of a minority, so the run goes on to see whether they resume within {limit_text}"
+    )));
+    // If the time runs out, the verdict says what is unproven.
+    let _ = timeout((limit + run.plan.deadline) * LIMITS_PER_DECISION, decided).await;
+}
+
+/// Completes when the planned time has passed, and a run that may be extended has tested enough.
+async fn await_enough(run: &RunContext<'_>, start: Instant) {
     let planned = start + run.plan.time;
     if let Some(limit) = run.options.work_limit {
         return sleep_until(start + limit.min(run.plan.time)).await;

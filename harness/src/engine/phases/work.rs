@@ -19,7 +19,7 @@ use faults::{Nemesis, PlayedSchedule};
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
 use records::values::exit::Failure;
-use runner::deployment::RealEnvironment;
+use runner::deployment::{RealEnvironment, RunObserver};
 use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::time::Duration;
@@ -201,7 +201,8 @@ fn spawn_workers(
     }
 
     if let Some(inquirer) = run.nemesis_hooks.inquirer() {
-        workers.spawn(inquirer.run(stopped.clone()));
+        let hooks = run.nemesis_hooks.clone();
+        workers.spawn(inquirer.run(move || hooks.leader(), stopped.clone()));
     }
 
     // These workers ask each node for a write during a silence, to show whether another node has taken over.
@@ -278,6 +279,7 @@ fn spawn_nemesis(
             Nemesis::play(&schedule, &environment, stop).await
         };
 
+        hooks.prolong(false);
         hooks.activity.send_replace(Activity::Ended);
         played
     }))

@@ -11,6 +11,7 @@ mod machine;
 mod overload;
 mod recovery;
 mod replicas;
+mod roll_calls;
 mod runs;
 mod schedules;
 pub(crate) mod simulation;

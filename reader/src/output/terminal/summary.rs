@@ -142,6 +142,8 @@ fn checks(
     }
 
     if document.verdict != Verdict::Invalid {
+        let examined = shown.rows.iter().filter_map(Check::examined);
+        lines.extend(examined.map(|text| style.labelled("Examined", &text)));
         let left_out = shown.rows.iter().flat_map(Check::left_out);
         lines.extend(left_out.map(|text| style.labelled("Not tested", &printable(&text))));
     }
@@ -180,7 +182,11 @@ fn passed_lines(checks: &[&Check], style: &Style) -> Vec<String> {
         lines.push(style.labelled(&style.good("      Passed"), &format!("checks: {names}")));
     }
     for check in passed.filter(|check| check.is(CheckName::Coverage)) {
-        lines.push(style.labelled("Tested", &printable(&check.message)));
+        let mut text = printable(&check.message).to_string();
+        if let Some(seconds) = check.details.longest_fault_seconds {
+            text += &format!(" · longest fault {seconds:.1} s");
+        }
+        lines.push(style.labelled("Tested", &text));
     }
     lines
 }

@@ -116,7 +116,16 @@ pub struct Details {
     pub(crate) limit_seconds: Option<f64>,
     /// In `recovery`: the start and the end of the period without faults in which the system was late.
     pub(crate) period_seconds: Option<(f64, f64)>,
+    /// In `recovery`: the nodes of each bare majority that acknowledged writes during a random fault.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub(crate) needed_nodes: Vec<NodeId>,
+    /// In `recovery`: the nodes that answered a read after the first random fault. If a probe tells the leader, only its
+    /// answers count.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub(crate) served_nodes: Vec<NodeId>,
 
+    /// In `coverage`: how long the longest fault lasted that had an effect.
+    pub(crate) longest_fault_seconds: Option<f64>,
     /// In `coverage`: the hardest crash of all nodes at once.
     pub(crate) durability: Option<Durability>,
     /// In `coverage`: why the durability of a built-in system was not tested.

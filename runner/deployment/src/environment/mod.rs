@@ -77,6 +77,14 @@ pub trait RunObserver: Send + Sync {
         Box::pin(async { None })
     }
 
+    /// See [`Environment::prolong`].
+    fn prolong(&self, _is_undecided: bool) {}
+
+    /// See [`Environment::has_waited`].
+    fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
+        waited >= limit
+    }
+
     /// See [`Environment::change_load`].
     fn change_load(&self, _load: LoadChange) {}
 
@@ -208,6 +216,14 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
         self.observer.further_round()
+    }
+
+    fn prolong(&self, is_undecided: bool) {
+        self.observer.prolong(is_undecided);
+    }
+
+    fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
+        self.observer.has_waited(waited, limit)
     }
 
     fn change_load(&self, load: LoadChange) {

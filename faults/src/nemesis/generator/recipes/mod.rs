@@ -7,7 +7,7 @@ mod consensus;
 mod shards;
 
 use super::recipe::Choice::{FirstOf, Maintenance, OneOf, Subject, Theme};
-use super::recipe::Length::{AnyMagnitude, Brief, Long, Throughout};
+use super::recipe::Length::{AnyMagnitude, Brief, Long, Longest, Throughout};
 use super::recipe::{Need, Recipe, Step, Wait, Work, any, delay, divide, fault, isolate, recipe};
 use crate::class_name::{
     CRASH, DISK_HANG, DISK_SLOW, KILL, MESSAGE, PACKET_LOSS, PACKET_REORDER, PAUSE, POWER_LOSS,
@@ -35,6 +35,7 @@ pub(super) static STIRRING: [Step; 2] = [
 ];
 
 pub(super) const FOLLOWER_CUT: &str = "follower-cut";
+pub(super) const LONG_ABSENCE: &str = "long-absence";
 
 /// Stands for the index of the step before.
 const LAST: usize = usize::MAX;
@@ -102,6 +103,16 @@ const MILD: Step = any(OneOf(&[
 
 const ACTION: Step = any(Theme).length(AnyMagnitude);
 
+/// Keeps a long absence from being a long time without other faults.
+const MEANWHILE: Step = ACTION.on(Leader).every(4000);
+
+/// Takes the leader away with the rest of the largest minority. Only a kill restarts nodes, so it is the last choice.
+const LOSS_OF_MINORITY: Step = any(FirstOf(&[
+    isolate(LeaderMinority),
+    fault(PAUSE, LeaderMinority),
+    fault(KILL, LeaderMinority),
+]));
+
 /// Deposes each leader as its predecessor returns, so the nodes hold unfinished work of several leaders.
 const SUCCESSION: &[Step] = &[
     DEPOSE.at(100, 200).lasts(750, 1250),
@@ -142,18 +153,10 @@ static GENERAL: &[Recipe] = &[
     recipe(Round::FAILOVER, 15, &[fault(KILL, Leader).lasts(1000, 1250)])
         .needs(Need::Leader)
         .owed(),
-    recipe(
-        Round::FAILOVER,
-        8,
-        &[any(FirstOf(&[
-            isolate(LeaderMinority),
-            fault(PAUSE, LeaderMinority),
-            fault(KILL, LeaderMinority),
-        ]))
-        .lasts(1000, 1250)],
-    )
-    .needs(Need::Minority)
-    .owed(),
+    recipe(Round::FAILOVER, 8, &[LOSS_OF_MINORITY.lasts(1000, 1250)]).needs(Need::Minority).owed(),
+    // These two are never drawn. A roll call plays the first that the run has.
+    recipe(Round::ROLL_CALL, 0, &[LOSS_OF_MINORITY.lasts(500, 500)]).needs(Need::Minority),
+    recipe(Round::ROLL_CALL, 0, &[LOSS_OF_MINORITY.on(Leader).lasts(500, 500)]).needs(Need::Leader),
     // Loses the writes that were acknowledged just before. The time varies, so that it meets any phase of a periodic flush.
     recipe(
         Round::OUTAGE,
@@ -218,8 +221,24 @@ static GENERAL: &[Recipe] = &[
     .under(Work::Random)
     .unscaled(),
     // After a long absence, most systems send a follower their whole state. Clients see that state only if it leads.
-    recipe("absence", 7, &[ABSENCE.length(Long), DEPOSE.after(0, 150, 600)])
+    recipe("absence", 7, &[ABSENCE.length(Long), DEPOSE.after(0, 150, 600), MEANWHILE])
         .under(Work::Heavy(Growth)),
+    // Outlasts the server's own timers and buffers. A node that is cut off keeps running, so its timers expire too.
+    recipe(
+        LONG_ABSENCE,
+        1,
+        &[
+            any(FirstOf(&[
+                isolate(Follower).resetting(),
+                fault(PAUSE, Follower),
+                fault(KILL, Follower),
+            ]))
+            .length(Longest),
+            MEANWHILE,
+        ],
+    )
+    .under(Work::Heavy(Growth))
+    .unscaled(),
     recipe(
         "strike-in-catch-up",
         10,

@@ -94,6 +94,7 @@ pub(super) struct Node {
     pub(super) has_diverged: bool,
     pub(super) is_candidate: bool,
     is_lagging: bool,
+    is_stuck: bool,
     log: PathBuf,
 }
 
@@ -202,6 +203,11 @@ impl Cluster {
         self.lock().node(node).is_lagging = is_lagging;
     }
 
+    /// Makes a node useless for a majority. It goes on serving through the leader.
+    pub(crate) fn set_stuck(&self, node: NodeId) {
+        self.lock().node(node).is_stuck = true;
+    }
+
     /// Makes a node report the role `candidate`, or its real role again. The node goes on serving.
     pub(crate) fn set_candidate(&self, node: NodeId, is_candidate: bool) {
         self.lock().node(node).is_candidate = is_candidate;
@@ -274,7 +280,9 @@ impl ClusterState {
     }
 
     pub(super) fn has_quorum(&self, node: NodeId) -> bool {
-        let reached = self.nodes.keys().filter(|peer| self.are_connected(node, **peer));
+        let is_useful = |peer: &&NodeId| !self.nodes[peer].is_stuck;
+        let reached =
+            self.nodes.keys().filter(is_useful).filter(|peer| self.are_connected(node, **peer));
         reached.count() >= self.quorum.unwrap_or(self.nodes.len() / 2 + 1)
     }
 

@@ -149,11 +149,12 @@ fn finding(check: &Check) -> Html {
     });
     let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
+    let examined = check.examined().map(|text| format!("Examined: {text}"));
     let untested = check.left_out().into_iter().map(|text| format!("Not tested: {text}"));
     let doubts = check.further_doubts().into_iter().map(|doubt| format!("Doubt: {}", doubt.text));
     let leads = check.leads().map(|text| format!("Lead: {text}"));
-    let notes =
-        doubts.chain(warnings).chain(leads).chain(untested).chain(undecided).chain(strongest);
+    let notes = doubts.chain(warnings).chain(leads).chain(examined).chain(untested);
+    let notes = notes.chain(undecided).chain(strongest);
     html! { (prose(&check.message)) (paragraphs("note", notes)) }
 }
 

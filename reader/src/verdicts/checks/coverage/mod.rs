@@ -98,6 +98,7 @@ fn coverage_of_faults(
     check.add_doubts(causes);
     check.add_doubts(unhealed(facts).map(|text| Doubt::of_outage(is_halted, text, READ_LOGS)));
     classes::judge(&mut check, facts, conditions);
+    check.details.longest_fault_seconds = longest_fault(facts).map(|length| length.as_secs_f64());
 
     let notes = facts.observations.iter().filter_map(|observation| observation.what.warning());
     let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
@@ -106,6 +107,11 @@ fn coverage_of_faults(
         classes.into_iter().filter_map(|class| classes::failed_command(facts, class));
     notes.chain(failed_commands).for_each(|warning| check.warn_of_cause(warning));
     check
+}
+
+fn longest_fault(facts: &Facts<'_>) -> Option<Duration> {
+    let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+    effective.filter_map(|fault| Some(time_between(fault.start, fault.end?))).max()
 }
 
 /// Adds to the message of a pass what else was tested.

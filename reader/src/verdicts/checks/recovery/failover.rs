@@ -6,6 +6,7 @@
 use super::absences::{Absence, Finder, SHORTEST_SILENCE, Silence};
 use super::after_crash;
 use super::proof::doubt_of_load;
+use super::roll_call;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
@@ -44,6 +45,8 @@ pub(in crate::verdicts) fn add_to(
         check.warnings.extend(review.warning_without_leader());
         return check;
     }
+
+    roll_call::note(&mut check, &evidence.watched, plan, &claim, &review.finder, &review.absences);
 
     let suspect = review.suspect();
     let is_seen = review.has_seen_failover();
@@ -389,6 +392,6 @@ fn describe(absence: &Absence<'_>, silence: &Silence) -> String {
     format!("{what} for {length} from {from:.1} s, with {fault}")
 }
 
-fn names(nodes: &[NodeId]) -> String {
+pub(super) fn names(nodes: &[NodeId]) -> String {
     Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(" ")
 }

@@ -6,7 +6,7 @@
 //! `conflicts` finds a time in which nothing was committed, although no answer was wrong.
 //!
 //! `absences` finds the times in which a minority was away, and `failover` judges them. `after_crash` finds a silence
-//! that began with a crash.
+//! that began with a crash. `roll_call` says which nodes have shown their state.
 
 mod absences;
 mod after_crash;
@@ -15,6 +15,7 @@ pub(super) mod failover;
 mod proof;
 mod rejoin;
 mod replay;
+mod roll_call;
 mod stalls;
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,94 @@
+//! Decides when each node must show its state, before a restart or a snapshot can repair it.
+//!
+//! A *roll call* takes the leader away, with the rest of a minority, until each node has led. All other nodes are then
+//! *needed*, so one that is stuck causes a silence, which `vigil` decides. Each new leader *serves* the reads that
+//! follow every round, so one whose state is damaged gives a wrong answer. The node that is taken away has already
+//! led, so a roll call does not repair what it has yet to see.
+
+use history::NodeId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// After a roll call, other rounds go on for so many times its length. The first one comes after half of that.
+const SPACING: u32 = 8;
+/// The last roll call takes at most one of so many parts of the run.
+const PARTS_OF_RUN: u32 = 5;
+/// What a round takes besides its failover: the margin of the fault, the recovery and the reads.
+const ROUND_OVERHEAD: Duration = Duration::from_millis(700);
+
+/// A roll call that has begun.
+struct Progress {
+    began: Instant,
+    rounds: usize,
+    leaders: BTreeSet<NodeId>,
+}
+
+pub(super) struct RollCalls {
+    /// How many nodes are called. Zero if the run can have no roll call.
+    nodes: usize,
+    work: Duration,
+    start: Instant,
+    /// When the next roll call is due. `None` before the first.
+    due: Option<Instant>,
+    current: Option<Progress>,
+    has_begun_last: bool,
+}
+
+impl RollCalls {
+    pub(super) fn new(nodes: usize, work: Duration) -> Self {
+        Self { nodes, work, start: Instant::now(), due: None, current: None, has_begun_last: false }
+    }
+
+    fn expected_length(&self, failover: Duration) -> Duration {
+        (failover + ROUND_OVERHEAD) * self.nodes as u32
+    }
+
+    /// Returns how much time other rounds must leave for the last roll call.
+    pub(super) fn reserve(&self, failover: Duration) -> Duration {
+        let reserve = self.expected_length(failover).min(self.work / PARTS_OF_RUN);
+        let has_room = reserve >= failover + ROUND_OVERHEAD;
+        if has_room && !self.has_begun_last { reserve } else { Duration::ZERO }
+    }
+
+    /// Begins a roll call if one is due, unless the last one will soon follow.
+    pub(super) fn begin_if_due(&mut self, failover: Duration, left: Duration) {
+        let length = self.expected_length(failover);
+        let due = self.due.unwrap_or(self.start + length * SPACING / 2);
+        if self.current.is_none() && Instant::now() >= due && left > length * 3 {
+            self.begin();
+        }
+    }
+
+    pub(super) fn begin_last(&mut self) {
+        self.has_begun_last = true;
+        self.begin();
+    }
+
+    fn begin(&mut self) {
+        self.current =
+            Some(Progress { began: Instant::now(), rounds: 0, leaders: BTreeSet::new() });
+    }
+
+    /// Notes the present `leader`, and returns whether the roll call needs a further round.
+    ///
+    /// The harness cannot choose the next leader, so it gives up after as many rounds as there are nodes. If the leader
+    /// is unknown, these rounds take each node away in turn.
+    pub(super) fn needs_round(&mut self, leader: Option<NodeId>) -> bool {
+        let Some(current) = &mut self.current else { return false };
+        current.leaders.extend(leader);
+        if current.leaders.len() >= self.nodes || current.rounds >= self.nodes {
+            self.end();
+            return false;
+        }
+        current.rounds += 1;
+        true
+    }
+
+    /// Ends the present roll call, if there is one.
+    pub(super) fn end(&mut self) {
+        if let Some(current) = self.current.take() {
+            self.due = Some(Instant::now() + current.began.elapsed() * SPACING);
+        }
+    }
+}
