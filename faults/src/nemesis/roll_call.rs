@@ -12,8 +12,6 @@ use tokio::time::Instant;
 
 /// After a roll call, other rounds go on for so many times its length. The first one comes after half of that.
 const SPACING: u32 = 8;
-/// The last roll call takes at most one of so many parts of the run.
-const PARTS_OF_RUN: u32 = 5;
 /// What a round takes besides its failover: the margin of the fault, the recovery and the reads.
 const ROUND_OVERHEAD: Duration = Duration::from_millis(700);
 
@@ -27,7 +25,6 @@ struct Progress {
 pub(super) struct RollCalls {
     /// How many nodes are called. Zero if the run can have no roll call.
     nodes: usize,
-    work: Duration,
     start: Instant,
     /// When the next roll call is due. `None` before the first.
     due: Option<Instant>,
@@ -36,33 +33,25 @@ pub(super) struct RollCalls {
 }
 
 impl RollCalls {
-    pub(super) fn new(nodes: usize, work: Duration) -> Self {
-        Self { nodes, work, start: Instant::now(), due: None, current: None, has_begun_last: false }
-    }
-
-    fn expected_length(&self, failover: Duration) -> Duration {
-        (failover + ROUND_OVERHEAD) * self.nodes as u32
-    }
-
-    /// Returns how much time other rounds must leave for the last roll call.
-    pub(super) fn reserve(&self, failover: Duration) -> Duration {
-        let reserve = self.expected_length(failover).min(self.work / PARTS_OF_RUN);
-        let has_room = reserve >= failover + ROUND_OVERHEAD;
-        if has_room && !self.has_begun_last { reserve } else { Duration::ZERO }
+    pub(super) fn new(nodes: usize) -> Self {
+        Self { nodes, start: Instant::now(), due: None, current: None, has_begun_last: false }
     }
 
     /// Begins a roll call if one is due, unless the last one will soon follow.
     pub(super) fn begin_if_due(&mut self, failover: Duration, left: Duration) {
-        let length = self.expected_length(failover);
+        let length = (failover + ROUND_OVERHEAD) * self.nodes as u32;
         let due = self.due.unwrap_or(self.start + length * SPACING / 2);
-        if self.current.is_none() && Instant::now() >= due && left > length * 3 {
+        if self.current.is_none() && Instant::now() >= due && left > length * 2 {
             self.begin();
         }
     }
 
+    /// Begins the roll call that ends the run, unless it has begun before.
     pub(super) fn begin_last(&mut self) {
-        self.has_begun_last = true;
-        self.begin();
+        if !self.has_begun_last {
+            self.has_begun_last = true;
+            self.begin();
+        }
     }
 
     fn begin(&mut self) {

@@ -46,6 +46,8 @@ pub struct Playback {
     pub failover_limit: Option<Duration>,
     /// How long an operation may take.
     pub deadline: Duration,
+    /// How long the last roll call may go on after the planned time. Zero if the run ends without one.
+    pub overtime: Duration,
     /// How rounds may change the work of the clients. `None` if they must not.
     pub load: Option<LoadLimits>,
     /// Whether faults wait for the moments that the run learns ([`Environment::moments`]).
@@ -162,6 +164,7 @@ struct Interlude<'a> {
     start: Instant,
     /// By when the rounds of the planned time must end.
     end: Instant,
+    overtime: Duration,
     /// By when the current round must end, if it comes after the planned time.
     further_end: Option<Instant>,
 }
@@ -172,19 +175,24 @@ impl<'a> Interlude<'a> {
         let generator = Generator::new(settings, playback, environment);
         Self {
             environment,
-            roll_calls: RollCalls::new(generator.called_nodes(), settings.work),
+            roll_calls: RollCalls::new(generator.called_nodes()),
             generator,
             vigil: Vigil::new(playback, environment),
             listed: playback.rounds.iter().collect(),
             timed: &playback.timed,
             start,
             end: start + settings.work - QUIET_END.min(settings.work / 4),
+            overtime: playback.overtime,
             further_end: None,
         }
     }
 
     fn left(&self) -> Duration {
         self.further_end.unwrap_or(self.end).saturating_duration_since(Instant::now())
+    }
+
+    fn left_for_roll_call(&self) -> Duration {
+        (self.end + self.overtime).saturating_duration_since(Instant::now())
     }
 
     /// Completes when the next round may begin, or with `None` if the faults are over. The arguments are of the last
@@ -234,26 +242,18 @@ impl<'a> Interlude<'a> {
         }
     }
 
-    /// Returns the next round of a roll call, or else draws a round that leaves time for the last roll call. The
-    /// classes that the run must test come before roll calls.
+    /// Returns the next round of a roll call, or else draws a round. The last roll call follows when no round fits.
     fn next_drawn(&mut self) -> Option<Round> {
         let left = self.left();
-        let failover = self.generator.failover.assumed();
         if self.generator.has_time_for_roll_call(left) {
-            self.roll_calls.begin_if_due(failover, left);
+            self.roll_calls.begin_if_due(self.generator.failover.assumed(), left);
         }
-        if let Some(round) = self.next_of_roll_call() {
-            return Some(round);
+        let round = self.next_of_roll_call().or_else(|| self.generator.next(left));
+        if round.is_some() || self.overtime.is_zero() {
+            return round;
         }
-
-        let reserve = self.roll_calls.reserve(failover);
-        if reserve.is_zero() || self.generator.owes_test() {
-            return self.generator.next(left);
-        }
-        self.generator.next(left.saturating_sub(reserve)).or_else(|| {
-            self.roll_calls.begin_last();
-            self.next_of_roll_call().or_else(|| self.generator.next(left))
-        })
+        self.roll_calls.begin_last();
+        self.next_of_roll_call()
     }
 
     fn next_of_roll_call(&mut self) -> Option<Round> {
@@ -261,7 +261,7 @@ impl<'a> Interlude<'a> {
         if !self.roll_calls.needs_round(leader) {
             return None;
         }
-        let round = self.generator.roll_call(self.left());
+        let round = self.generator.roll_call(self.left_for_roll_call());
         if round.is_none() {
             self.roll_calls.end();
         }
@@ -271,9 +271,11 @@ impl<'a> Interlude<'a> {
     /// Takes the next listed round. A written round must end within `left`, and comes again. Any other round has been
     /// played before, so it may be cut short by the end of the run, as it may have been then.
     fn next_listed(&mut self, left: Duration) -> Option<Round> {
-        let round = self.listed.pop_front_if(|round| match round.name == Round::WRITTEN {
-            true => round.length() < left,
-            false => !left.is_zero(),
+        let left_for_roll_call = self.left_for_roll_call().max(left);
+        let round = self.listed.pop_front_if(|round| match round.name.as_str() {
+            Round::WRITTEN => round.length() < left,
+            Round::ROLL_CALL => !left_for_roll_call.is_zero(),
+            _ => !left.is_zero(),
         })?;
         if round.name == Round::WRITTEN {
             self.listed.push_back(round);

@@ -179,6 +179,9 @@ impl Hold {
 
             let is_within_margin = first_write.is_some() && !self.is_served;
             if self.has_expired(environment) && !is_within_margin {
+                // On a busy machine, an early write may have come before the fault.
+                let half = self.start + self.start.elapsed() / 2;
+                self.is_served = last_write.is_some_and(|time| time >= half);
                 return;
             }
         }

@@ -294,6 +294,12 @@ impl PlanRecord {
         self.draws_rounds() && self.time >= SEARCHING_TIME && self.shards.is_none()
     }
 
+    /// Returns how long the last roll call may go on after the planned time. A short run ends without one.
+    pub fn overtime(&self) -> Duration {
+        let has_roll_call = self.draws_rounds() && self.time >= SEARCHING_TIME;
+        if has_roll_call { self.time / 6 } else { Duration::ZERO }
+    }
+
     /// Returns whether some faults wait for the moments that the run learns. A single node has little else to fear, so
     /// its power losses always do.
     pub fn strikes_moments(&self) -> bool {

@@ -4,7 +4,7 @@ use super::claims;
 use super::recipe::{Choice, Length, Recipe, Start, Step};
 use super::recipes::STIRRING;
 use super::strikes::Strikes;
-use super::times::{Pace, any_magnitude, ms};
+use super::times::{Pace, any_magnitude, longest_fault, ms};
 use crate::classes::{OwnClass, Partition, SmallForm, registry};
 use crate::entry::{Entry, Trigger};
 use crate::environment::Environment;
@@ -25,8 +25,6 @@ const DRAFTS: usize = 8;
 /// How long a fault waits for a change of leader, before scaling.
 const LEADER_CHANGE_WAIT_MS: u64 = 900;
 const SHORTEST_FAULT: Duration = ms(30);
-/// A [long](Length::Long) fault takes at most this time, and a fifth of the run.
-const LONGEST_FAULT: Duration = Duration::from_secs(120);
 /// The number of nodes of a shard.
 const REPLICAS: usize = 3;
 
@@ -218,7 +216,6 @@ impl Builder<'_> {
         let Pace { failover, .. } = self.pace;
         let work = self.settings.work;
         let shortest = fault.class().shortest_duration;
-        let longest_fault = LONGEST_FAULT.min(work / 5);
         let duration = match step.length {
             Length::Throughout => return self.entries.iter().map(Entry::latest_end).max(),
             // The system has stated how long its own fault lasts.
@@ -235,9 +232,11 @@ impl Builder<'_> {
             }
             Length::Long => {
                 let least = failover.clamp(ms(400), ms(1500));
-                any_magnitude(self.random, least, longest_fault)
+                any_magnitude(self.random, least, longest_fault(work))
             }
-            Length::Longest => self.random.between(longest_fault * 9 / 10, longest_fault),
+            Length::Longest => {
+                self.random.between(longest_fault(work) * 9 / 10, longest_fault(work))
+            }
         };
         Some(duration.max(ms(1)))
     }

@@ -29,7 +29,7 @@ use recipe::{Choice, Need, Recipe, Step, Work};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use strikes::Strikes;
-use times::Pace;
+use times::{Pace, longest_fault};
 
 const STREAM: u64 = 107;
 /// The factor for the weight of a row that has not been played.
@@ -148,19 +148,16 @@ impl<'a> Generator<'a> {
         None
     }
 
-    /// Returns whether `left` is short for what the run owes.
-    fn is_short(&self, left: Duration) -> bool {
+    /// Returns how long the rounds that the run owes will probably take.
+    fn owed_time(&self) -> Duration {
         let classes = self.untested.keys().filter(|class| self.owes_class(class)).count();
         let rows = self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count();
-        let owed = classes + rows / 2;
-        left < (TIME_PER_CLASS + self.failover.assumed()) * MARGIN * owed as u32
+        (TIME_PER_CLASS + self.failover.assumed()) * (classes + rows / 2) as u32
     }
 
-    /// Returns whether the run lacks a round without which it cannot be valid.
-    pub(super) fn owes_test(&self) -> bool {
-        self.failover.must_measure()
-            || self.untested.keys().any(|class| self.owes_class(class))
-            || self.table.iter().any(|row| row.recipe.name == Round::OUTAGE && !row.is_played)
+    /// Returns whether `left` is short for what the run owes.
+    fn is_short(&self, left: Duration) -> bool {
+        left < self.owed_time() * MARGIN
     }
 
     pub(super) fn has_time_for_roll_call(&self, left: Duration) -> bool {
@@ -187,7 +184,13 @@ impl<'a> Generator<'a> {
 
     /// Returns a round of a roll call that is planned to end within `left`.
     pub(super) fn roll_call(&mut self, left: Duration) -> Option<Round> {
-        self.play_row(self.roll_call_row()?, 1, left)
+        let place = self.roll_call_row()?;
+        let mut entries = self.draw_entries(place)?;
+        if let Some(kind) = self.called_kind() {
+            entries.iter_mut().for_each(|entry| kind.adopt(entry));
+        }
+        let round = Round { name: Round::ROLL_CALL.to_owned(), schedule: Schedule { entries } };
+        (round.length() <= left).then_some(round)
     }
 
     /// Draws a round with `class` after the planned time. The rows with a single step take turns, and last ever longer.
@@ -246,7 +249,10 @@ impl<'a> Generator<'a> {
         let is_due = match row.recipe.name {
             // The claim `durable` needs this round, and a slow restart may use up the end of the run.
             Round::OUTAGE => is_short || left < work / 2,
-            recipes::LONG_ABSENCE => work >= LONG_RUN && !is_short && left < work * 3 / 4,
+            recipes::LONG_ABSENCE => {
+                let has_room = left > longest_fault(work) + self.owed_time();
+                work >= LONG_RUN && has_room && left < work * 3 / 4
+            }
             recipes::FOLLOWER_CUT => is_short,
             _ => false,
         };

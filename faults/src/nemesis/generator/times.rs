@@ -20,6 +20,11 @@ pub(super) const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
+/// Returns how long a fault may last in a run of this length.
+pub(super) fn longest_fault(work: Duration) -> Duration {
+    (work / 5).min(Duration::from_secs(120))
+}
+
 /// How the times of one round are scaled.
 #[derive(Clone, Copy)]
 pub(super) struct Pace {

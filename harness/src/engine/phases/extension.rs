@@ -2,7 +2,8 @@
 //!
 //! After the planned time, the checks say which doubts the files of the run still leave. Each doubt gets a few turns: a
 //! further round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
-//! A run that has failed gets no turn. Any run, even one with `--time`, waits until a silence of the nodes is decided.
+//! A run that has failed gets no turn. Any run, even one with `--time`, waits for its last roll call, and until a silence
+//! of the nodes is decided.
 
 use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
@@ -48,6 +49,13 @@ pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     await_decision(run).await;
 }
 
+/// Waits until the last roll call has ended, and the keys have been read under its last leader.
+async fn await_roll_call(run: &RunContext<'_>, start: Instant) {
+    let mut activity = run.nemesis_hooks.activity.subscribe();
+    let rests = activity.wait_for(|activity| matches!(activity, Activity::Idle | Activity::Ended));
+    drop(timeout_at(start + run.plan.time + run.plan.overtime(), rests).await);
+}
+
 /// Waits while the nemesis finds out whether the other nodes serve without a minority.
 async fn await_decision(run: &RunContext<'_>) {
     let Some(limit) = run.plan.failover_limit() else { return };
@@ -72,12 +80,16 @@ async fn await_enough(run: &RunContext<'_>, start: Instant) {
         return sleep_until(start + limit.min(run.plan.time)).await;
     }
     // Only a run that may be extended has a `min_time`.
-    let Some(least) = run.plan.pacing.min_time else { return sleep_until(planned).await };
+    let Some(least) = run.plan.pacing.min_time else {
+        sleep_until(planned).await;
+        return await_roll_call(run, start).await;
+    };
     sleep_until(planned.min(start + least)).await;
     // Wait for the planned time, or less if the nemesis ends sooner. A written schedule may have started late.
     let mut activity = run.nemesis_hooks.activity.subscribe();
     let ended = activity.wait_for(|activity| *activity == Activity::Ended);
     drop(timeout_at(planned + schedule_wait(run.plan), ended).await);
+    await_roll_call(run, start).await;
     // If the extension runs out of time, the verdict says what is still untested.
     let _ = timeout(Plan::LONGEST_EXTENSION, extend_work(run)).await;
 }

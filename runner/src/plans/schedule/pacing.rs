@@ -45,6 +45,7 @@ impl Plan {
             failover: self.pacing.failover,
             failover_limit: self.failover_limit(),
             deadline: self.deadline,
+            overtime: self.overtime(),
             load: self.varies_load().then_some(limits),
             strikes_moments: self.strikes_moments(),
             tests_outage: wants_outage && self.nodes > 1,
@@ -62,9 +63,9 @@ impl Plan {
 
     /// Returns the length of the work that a progress bar shows at `elapsed`.
     pub fn time_limit_at(&self, elapsed: Duration) -> Duration {
-        let goes_on =
-            self.pacing.min_time.is_some() && elapsed > self.time + Duration::from_secs(1);
-        if goes_on { self.time + Self::LONGEST_EXTENSION } else { self.time }
+        let usual = if elapsed > self.time { self.time + self.overtime() } else { self.time };
+        let goes_on = self.pacing.min_time.is_some() && elapsed > usual + Duration::from_secs(1);
+        if goes_on { usual + Self::LONGEST_EXTENSION } else { usual }
     }
 
     /// Plans at least this much time, unless the user has given the exact time.
