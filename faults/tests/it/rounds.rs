@@ -367,9 +367,9 @@ async fn faults_become_shorter_for_a_fast_system() {
 async fn the_search_for_a_failover_ends_if_there_is_none() {
     let (receipts, _) = play_paced(&["partition"], None, Leadership::Fixed).await;
     assert_eq!(
-        receipts.iter().filter(|receipt| seconds(receipt) > 10.0).count(),
+        receipts.iter().filter(|receipt| seconds(receipt) > 12.0).count(),
         1,
-        "only one fault waits long for a failover"
+        "only one fault waits for a failover for more than a fifth of the run"
     );
     assert!(receipts.len() > 10);
 

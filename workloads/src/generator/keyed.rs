@@ -283,6 +283,12 @@ impl Generator for KeyedGenerator {
         }
     }
 
+    fn note_fault(&mut self) {
+        if let Some(resting) = &mut self.shared.resting {
+            resting.note_fault();
+        }
+    }
+
     fn retire(&mut self, key: &str) {
         self.shared.keys.retire(key);
         if let Some(resting) = &mut self.shared.resting {

@@ -114,6 +114,9 @@ pub trait Generator: Send {
     /// Reports that the run has read the keys that were changed so far, so that more writes can be preserved.
     fn note_inquiry(&mut self) {}
 
+    /// Reports that a fault has begun, so that the writes which it interrupts are preserved.
+    fn note_fault(&mut self) {}
+
     /// Stops changing `key`, because it has shown a wrong answer that must not be overwritten.
     fn retire(&mut self, _key: &str) {}
 

@@ -176,6 +176,10 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.note_inquiry();
     }
 
+    fn note_fault(&mut self) {
+        self.usual.note_fault();
+    }
+
     fn retire(&mut self, failed: &str) {
         if matches!(self.state, OpeningState::Playing { .. }) && failed == key(self.attempts) {
             self.is_step_open = false;

@@ -2,6 +2,7 @@
 //!
 //! A resting key is written once. Half of them get one more change later, which shows a store that brings old values
 //! back. The run reads the new keys after each recovery, so their share shrinks the longer it has not done so.
+//! The first writes of each fault all rest, because a node that is about to be deposed takes them.
 //!
 //! If the keys are bounded, a fixed few rest. Each is written once between two inquiries.
 
@@ -12,6 +13,8 @@ use std::collections::HashSet;
 
 /// At least this many writes go to the active keys between two changes of resting keys.
 const SHORTEST_GAP: u64 = 3;
+/// How many writes in a row go to new keys when a fault begins.
+const WRITES_PER_FAULT: u64 = 2;
 /// The gap grows with the square of the changes since the last inquiry, in these units.
 const GAP_UNIT: u64 = 8;
 /// One in so many changes is the second change of a key.
@@ -31,6 +34,8 @@ pub(super) struct RestingKeys {
     draw: Random,
     /// How many more writes go to the active keys.
     gap: u64,
+    /// How many more writes go to new keys before that, because a fault has begun.
+    writes_of_fault: u64,
     changes_since_inquiry: u64,
     /// The keys whose first write is in flight.
     opened: HashSet<String>,
@@ -50,6 +55,7 @@ impl RestingKeys {
         Self {
             draw: Random::new(seed, STREAM),
             gap: 0,
+            writes_of_fault: 0,
             changes_since_inquiry: 0,
             opened: HashSet::new(),
             written: Vec::new(),
@@ -61,6 +67,10 @@ impl RestingKeys {
 
     /// Counts a write. Returns the change that takes its place, if one is due.
     pub(super) fn divert_write(&mut self, keys: &mut ActiveKeys) -> Option<RestingChange> {
+        if self.writes_of_fault > 0 {
+            self.writes_of_fault -= 1;
+            return Some(self.open_new_key(keys));
+        }
         if self.gap > 0 {
             self.gap -= 1;
             return None;
@@ -79,9 +89,19 @@ impl RestingKeys {
             let place = self.draw.below(self.changeable.len() as u64) as usize;
             return Some(RestingChange::Second(self.changeable.swap_remove(place)));
         }
+        Some(self.open_new_key(keys))
+    }
+
+    fn open_new_key(&mut self, keys: &mut ActiveKeys) -> RestingChange {
         let key = keys.unused_key();
         self.opened.insert(key.clone());
-        Some(RestingChange::First(key))
+        RestingChange::First(key)
+    }
+
+    pub(super) fn note_fault(&mut self) {
+        if self.reused.is_none() {
+            self.writes_of_fault = WRITES_PER_FAULT;
+        }
     }
 
     pub(super) fn complete(&mut self, invocation: &Invocation, completion: &Completion) {
@@ -204,6 +224,20 @@ mod tests {
     fn few_keys_rest_while_nobody_asks_for_them() {
         let (_, changes) = play(20_000, |_, _, _| {});
         assert!((40..120).contains(&changes.len()), "{}", changes.len());
+    }
+
+    #[test]
+    fn the_first_writes_of_a_fault_go_to_new_keys() {
+        let mut written = Vec::new();
+        play(2_000, |step, generator, invocation| {
+            if step == 1_900 {
+                generator.note_fault();
+            } else if step > 1_900 && invocation.f == "write" {
+                written.push(invocation.key_text().to_owned());
+            }
+        });
+        let are_active = Vec::from_iter(written[..3].iter().map(|key| key == "k1"));
+        assert_eq!(are_active, [false, false, true], "two writes rest, and the gap goes on");
     }
 
     #[test]

@@ -362,6 +362,9 @@ fn follow(
     occasions: &Sender<Occasions>,
 ) {
     if event.process == Process::Nemesis {
+        if event.value["phase"] == "start" {
+            generator.lock().unwrap_or_else(PoisonError::into_inner).note_fault();
+        }
         return occasions.send_modify(|occasions| occasions.fault_events += 1);
     }
     let Some(mut watch) = watch.map(Mutex::lock) else { return };

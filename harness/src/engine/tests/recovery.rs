@@ -433,10 +433,8 @@ fn a_failover_without_one_node_does_not_excuse_a_silence_without_two() {
     let written = needing_four(keys).schedule(&(one + &two)).run("--nodes 5 --time 12s");
     assert!(warns(&written.expect(Exit::Valid), "no failover happened"));
 
-    for keys in [keys, LIMIT] {
-        let drawn = needing_four(keys).run("--faults all,-crash --nodes 5 --time 15s");
-        assert!(doubts(&drawn.expect(Exit::Unknown), "no failover happened"), "{keys}");
-    }
+    let drawn = needing_four(LIMIT).run("--faults all,-crash --nodes 5 --time 15s");
+    assert_eq!(drawn.check("recovery").code(), Some("no-failover"));
 }
 
 #[test]
@@ -454,7 +452,7 @@ fn a_silence_after_an_earlier_fault_is_repeated_after_a_rest() {
 }
 
 #[test]
-fn a_silence_beyond_the_limit_never_passes_without_a_failover() {
+fn a_silence_is_decided_however_short_the_run_is() {
     // The partition closely follows another fault, so its first silence proves nothing.
     let slow_first = |plan: &mut Plan| {
         let slow = serde_json::json!({"id": 1, "fault": "slow", "trigger": {"at": {"ms": 0}}, "duration_ms": 1000,
@@ -462,22 +460,20 @@ fn a_silence_beyond_the_limit_never_passes_without_a_failover() {
         let round = serde_json::json!({"name": "slow", "schedule": {"entries": [slow]}});
         plan.replayed = vec![serde_json::from_value(round).unwrap()];
     };
-    for (time, exit, why) in [
-        (18, Exit::Unknown, "there is no time to repeat the partition"),
-        (35, Exit::Invalid, "it is repeated after a rest"),
+    let long_limit = "recovery_limit = '60s'\nprobe = 'x'";
+    for (system, why) in [
+        (without_failover(LIMIT).editing(slow_first), "it is repeated after a rest"),
+        (without_failover(long_limit), "the first fault lasts for the limit"),
     ] {
-        let system = without_failover(LIMIT).editing(slow_first);
-        let run = system.run(&format!("--faults slow,partition --time {time}s")).expect(exit);
-        assert!(run.check("recovery").message.starts_with("no failover"), "{why}");
+        let run = system.run("--faults slow,partition --time 8s --rate 10").expect(Exit::Invalid);
+        assert_eq!(run.check("recovery").code(), Some("no-failover"), "{why}");
     }
 }
 
 #[test]
-fn a_run_without_time_for_the_limit_says_that_no_failover_happened() {
-    let run =
-        without_failover("recovery_limit = '60s'\nprobe = 'x'").run("--faults all --time 20s");
-    let run = run.expect(Exit::Unknown);
-    assert!(doubts(&run, "no failover happened") && doubts(&run, "`--time "));
+fn a_run_without_a_limit_says_that_no_failover_happened() {
+    let run = without_failover("probe = 'x'").run("--faults all --time 20s").expect(Exit::Unknown);
+    assert!(doubts(&run, "no failover happened") && doubts(&run, "`recovery_limit`"));
     assert!(!has_seen_failover(&run));
     assert_eq!(run.published("recovery")["untested_kinds"][0], "no-failover");
 }

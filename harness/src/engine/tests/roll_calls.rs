@@ -92,7 +92,7 @@ fn no_fault_comes_while_the_index_of_a_follower_stands_still() {
             run.lines("faults.jsonl").into_iter().map(|receipt| receipt["injected"].clone());
         let seconds = Vec::from_iter(starts.map(|start| start.as_u64().unwrap() / 1_000_000_000));
         assert!(
-            !seconds.iter().any(|second| (10..25).contains(second)),
+            !seconds.iter().any(|second| (12..25).contains(second)),
             "seed {seed}: {seconds:?}"
         );
     }

@@ -44,7 +44,7 @@ fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
         let lag = |is_on| move |cluster: &Cluster| cluster.set_lagging(N2, is_on);
         let run =
             system.replying(|_| Reply::Stale).at(SECOND, lag(true)).at(SECOND * 4, lag(false));
-        told(&run.run(&format!("--faults none --time 6s {flags}")).expect(Exit::Invalid))
+        dbg!(told(&run.run(&format!("--faults none --time 6s {flags}")).expect(Exit::Invalid)))
             .contains("`--consistency ")
     };
 

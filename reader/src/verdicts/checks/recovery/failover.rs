@@ -17,7 +17,7 @@ use history::{Kind, Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
 use records::recovery::{Claim, Refusals, Wait, is_redirect, time_between};
-use records::values::duration::{short, text};
+use records::values::duration::short;
 use records::values::text::capitalized;
 use records::{ExitCause, Observed};
 use std::collections::BTreeSet;
@@ -332,12 +332,8 @@ impl<'a> Review<'a> {
                 "state a `recovery_limit` in the system's file to make a longer silence invalid"
                     .to_owned()
             }
-            Some(limit) if self.plan.draws_rounds() => {
-                let time = self.plan.time + limit * 5 / 2 + self.plan.deadline * 2;
-                let time = text(Duration::from_secs(time.as_secs()));
-                format!(
-                    "the fault must outlast the limit after a rest of that length, for which `--time {time}` leaves room"
-                )
+            Some(_) if self.plan.draws_rounds() => {
+                "run it again, because a run decides only its first silence".to_owned()
             }
             Some(limit) => format!(
                 "to be judged, the fault must outlast the limit of {}, and begin that long after the last heal",
