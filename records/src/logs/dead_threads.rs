@@ -47,6 +47,7 @@ const SUPERVISED_HEADINGS: [(&str, &str); 4] = [
 /// Parts of the errors that a lost connection, a timeout or an interruption raises.
 const INTERRUPTIONS: &str = "Connect|ECONN|econn|EPIPE|BrokenPipe|Broken pipe|Socket|socket.|SSL|Timeout|timed out|\
     EOFE|IncompleteRead|Disconnected|not connected|ClosedChannel|UnknownHost|No route to host|is unreachable|EHOSTUNREACH|\
+    End_of_file|closed stream|stream closed|epipe|enotconn|etimedout|ehostunreach|\
     Interrupt|Cancel|closed}|timeout}|nodedown|noproc|** (stop)|** (exit)";
 
 /// A thread or a task that an uncaught error has ended.

@@ -69,6 +69,7 @@ pub(super) async fn try_during(
         moments,
         records: Arc::clone(&records),
         stage,
+        is_undecided: run.nemesis_hooks.is_undecided.subscribe(),
         first_end: Arc::clone(&first_end),
     };
     let folder = run.folder.clone();

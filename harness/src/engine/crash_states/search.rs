@@ -72,6 +72,8 @@ pub(super) struct SearchLinks {
     pub(super) moments: Arc<Mutex<MomentLog>>,
     pub(super) records: Arc<JsonLines>,
     pub(super) stage: watch::Sender<SearchStage>,
+    /// Whether the run is deciding a silence of the live nodes.
+    pub(super) is_undecided: watch::Receiver<bool>,
     /// How the server ended on the first state that failed for good.
     pub(super) first_end: Arc<OnceLock<ServerEnd>>,
 }
@@ -317,6 +319,10 @@ impl<'a> Search<'a> {
         let end = Instant::now() + duration;
         while !self.is_over() && Instant::now() < end {
             std::thread::sleep(PAUSE.min(end - Instant::now()));
+        }
+        // Trials keep the machine busy, and a silence on a busy machine proves nothing.
+        while !self.is_over() && *self.links.is_undecided.borrow() {
+            std::thread::sleep(PAUSE);
         }
     }
 

@@ -131,6 +131,8 @@ struct ClientLoad {
     has_late_nodes: Cell<bool>,
     /// Whether no node served at all after the last heal.
     is_silent: Cell<bool>,
+    /// The last attempt of an earlier recovery phase, after which a stuck cluster was restarted.
+    last_attempt: Cell<u64>,
 }
 
 impl Load for ClientLoad {
@@ -206,7 +208,11 @@ impl Load for ClientLoad {
             let live = run.deployment.serving(run.deployment.live());
             let limit = settle_limit(run);
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
-            let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
+            let context = &run.worker_context;
+            let settled =
+                settle::settle(context, run.workload, &live, limit, self.last_attempt.get())
+                    .await?;
+            self.last_attempt.set(settled.last_attempt);
 
             if !run.nemesis_hooks.has_unhealed() {
                 run.emit(Event::AllHealed { first_ok: settled.first_ok });
@@ -325,7 +331,7 @@ impl Load for ClientLoad {
             let context = &run.worker_context;
             let live = run.deployment.serving(run.deployment.live());
             let limit = settle_limit(run).min(LAST_INQUIRY_LIMIT);
-            let settled = settle::settle(context, run.workload, &live, limit).await?;
+            let settled = settle::settle(context, run.workload, &live, limit, 0).await?;
             // No node serves, so there is nothing to ask.
             if settled.first_ok.is_none() {
                 return Ok(());

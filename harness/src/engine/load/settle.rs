@@ -29,15 +29,18 @@ pub(in crate::engine) struct Recovery {
     pub(in crate::engine) first_ok: Option<Duration>,
     /// Nodes that did not serve all operations in time.
     pub(in crate::engine) late: Vec<NodeId>,
+    /// The highest number of an attempt.
+    pub(in crate::engine) last_attempt: u64,
 }
 
 /// Invokes the workload's recovery operations on each of `nodes` until they succeed or `limit` has
-/// passed.
+/// passed. The attempts are numbered after `last_attempt`, because their values must be unique in the run.
 pub(in crate::engine) async fn settle(
     context: &WorkerContext,
     workload: &'static dyn Workload,
     nodes: &[NodeId],
     limit: Duration,
+    last_attempt: u64,
 ) -> Result<Recovery, RecordError> {
     let start = Instant::now();
     let mut tasks = JoinSet::new();
@@ -46,9 +49,9 @@ pub(in crate::engine) async fn settle(
         let context = context.clone();
         let node = *node;
         let steps = Arc::clone(&served_steps);
-        tasks.spawn(
-            async move { (node, recover_node(context, workload, node, limit, &steps).await) },
-        );
+        tasks.spawn(async move {
+            (node, recover_node(context, workload, node, limit, last_attempt, &steps).await)
+        });
     }
 
     let mut settled = Recovery::default();
@@ -59,6 +62,7 @@ pub(in crate::engine) async fn settle(
         if !served.complete {
             settled.late.push(node);
         }
+        settled.last_attempt = settled.last_attempt.max(served.attempt);
         // Keep the earliest success of any node.
         let first = served.first_ok.map(|at| at - start);
         settled.first_ok = settled.first_ok.into_iter().chain(first).min();
@@ -71,6 +75,7 @@ pub(in crate::engine) async fn settle(
 struct NodeRecovery {
     first_ok: Option<Instant>,
     complete: bool,
+    attempt: u64,
 }
 
 /// Asks `node` until it serves. `served_steps` is how many of the steps have succeeded through any node.
@@ -79,6 +84,7 @@ async fn recover_node(
     workload: &dyn Workload,
     node: NodeId,
     limit: Duration,
+    last_attempt: u64,
     served_steps: &AtomicUsize,
 ) -> Result<NodeRecovery, RecordError> {
     let mut session = Session::open(context.clone(), Some(node));
@@ -86,12 +92,11 @@ async fn recover_node(
     session.ready().await;
 
     let mut step_began = Instant::now();
-    let mut served = NodeRecovery { first_ok: None, complete: false };
+    let mut served = NodeRecovery { first_ok: None, complete: false, attempt: last_attempt };
     let mut steps_done = 0;
-    let mut attempt = 0;
     while !served.complete {
-        attempt += 1;
-        let steps = workload.recovery(node, attempt);
+        served.attempt += 1;
+        let steps = workload.recovery(node, served.attempt);
         let Some(step) = steps.get(steps_done) else { break };
 
         let is_new_client = session.is_renewed();

@@ -477,7 +477,9 @@ impl RunObserver for NemesisHooks {
     }
 
     fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
-        self.recorder.has_expired(waited, limit)
+        // The restart of a stuck cluster begins a new period, of which the nemesis knows nothing.
+        let period = time_between(self.recorder.recovery().last_change(), self.recorder.now());
+        self.recorder.has_expired(waited.min(period), limit)
     }
 
     fn change_load(&self, load: LoadChange) {

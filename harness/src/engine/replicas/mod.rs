@@ -137,7 +137,7 @@ impl Comparer {
         let leader = self.view.leader();
         let term = self.view.status(id)?.term;
         let has_one_log =
-            self.view.leaders().len() <= 1 && leader.is_none_or(|leader| leader.term == term);
+            self.view.leaders().len() <= 1 && leader.is_some_and(|leader| leader.term == term);
         let is_calm =
             matches!(recovery.state(), RecoveryState::Recovering | RecoveryState::Healthy);
         (has_one_log && is_calm).then(|| Epoch { calm_since: recovery.last_change(), leader })

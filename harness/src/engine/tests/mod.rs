@@ -108,7 +108,7 @@ async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
     let context = context();
     let start = tokio::time::Instant::now();
     let workload = workloads::by_name("kv").unwrap();
-    let settled = settle::settle(&context, workload, &nodes(), LIMIT).await.unwrap();
+    let settled = settle::settle(&context, workload, &nodes(), LIMIT, 0).await.unwrap();
 
     assert_eq!(settled.late, [NodeId(2), NodeId(3)], "n2 refuses, and n3 never answers");
     assert!(settled.first_ok.unwrap() < Duration::from_millis(10), "n1 serves at once");
@@ -207,7 +207,8 @@ async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves(
         let clients = with_reuse(Arc::new(ScriptedClients), may_redirect);
         let context = WorkerContext { clients, ..context() };
         let ids = |numbers: &[u16]| numbers.iter().copied().map(NodeId).collect::<Vec<_>>();
-        let settled = settle::settle(&context, context.workload, &ids(nodes), LIMIT).await.unwrap();
+        let settled =
+            settle::settle(&context, context.workload, &ids(nodes), LIMIT, 0).await.unwrap();
         assert_eq!(settled.late, ids(late));
         let keys = vec![Invocation { f: "read", key: Some("k".to_owned()), value: Value::Null }];
         let read =

@@ -124,12 +124,22 @@ impl Background {
 /// the `end` of the work, that time is one deadline.
 async fn await_answer_time(context: &WorkerContext, invoked: Nanos, end: watch::Receiver<bool>) {
     let recovery = context.recorder.recovery();
+    let mut writes = context.recorder.service().ok_writes;
+    let mut last_write = Instant::now();
     while recovery.state() == RecoveryState::Disturbed {
+        let earlier = std::mem::replace(&mut writes, context.recorder.service().ok_writes);
+        if writes > earlier {
+            last_write = Instant::now();
+        }
+        // The open request may hold locks or a thread of the server. It must not be the cause of a missed failover.
+        if recovery.client_patience_in_fault().is_some_and(|time| last_write.elapsed() >= time) {
+            return;
+        }
         sleep(POLL).await;
     }
 
     let mut until = Instant::now() + context.deadline * DEADLINES_TO_ANSWER;
-    // The open request may hold locks or a thread of the server. It must not be the cause of a missed recovery limit.
+    // Nor must it be the cause of a missed recovery limit.
     while Instant::now() < until && !recovery.needs_client_after(invoked) {
         if *end.borrow() {
             until = until.min(Instant::now() + context.deadline);

@@ -5,9 +5,10 @@
 //! remain findings.
 
 use crate::verdicts::evidence::Evidence;
-use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::failures::Finding;
 use crate::verdicts::{Check, CheckName, Doubt, Subject};
+use faults::class_name;
 use history::{Nanos, NodeId};
 use records::plan::PlanRecord;
 use records::recovery::time_between;
@@ -16,7 +17,7 @@ use std::collections::BTreeSet;
 
 const REMEDY: &str = "fix the crash, or write `durable = true` if the nodes keep their data";
 
-/// The loss of a node's memory by the end of its process.
+/// The loss of a node's memory by the end of its process, or of writes by its absence.
 struct Loss {
     node: NodeId,
     time: Nanos,
@@ -99,6 +100,15 @@ fn losses(facts: &Facts<'_>) -> Vec<Loss> {
             returned: ready.and_then(|ready| end_of_faults(facts, ready.time)),
         });
     }
+
+    // A node that is cut off or paused misses writes, which a restart of another node may then lose.
+    let is_absence = |fault: &&Injection| !fault.cut.is_empty() || fault.fault == class_name::PAUSE;
+    for fault in facts.injections.iter().filter(is_absence) {
+        let loss =
+            |node| Loss { node, time: fault.start, is_restarted_crash: false, returned: fault.end };
+        losses.extend(fault.targets().into_iter().map(loss));
+    }
+    losses.sort_by_key(|loss| loss.time);
     losses
 }
 

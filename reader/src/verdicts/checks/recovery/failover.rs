@@ -7,6 +7,7 @@ use super::absences::{Absence, Finder, SHORTEST_SILENCE, Silence};
 use super::after_crash;
 use super::proof::doubt_of_load;
 use super::roll_call;
+use super::stalls::is_overcome_panic;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::Facts;
@@ -309,6 +310,7 @@ impl<'a> Review<'a> {
                     down.remove(node);
                 }
                 Observed::Exit { cause: ExitCause::Stop, .. } => {}
+                _ if is_overcome_panic(self.facts, seen, self.claim) => {}
                 Observed::Exit { node, .. } | Observed::SurvivedPanic { node, .. } => {
                     down.insert(*node);
                 }

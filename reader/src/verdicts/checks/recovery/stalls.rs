@@ -5,7 +5,7 @@ use crate::verdicts::Reason;
 use crate::verdicts::evidence::facts::{Facts, completed, ok_operations};
 use crate::verdicts::failures::Finding;
 use history::{Nanos, Operation, Outcome};
-use records::recovery::{Access, CalmPeriod, Claim, Delay, Duty, Service, time_between};
+use records::recovery::{Access, CalmPeriod, Claim, Delay, Duty, Service, Wait, time_between};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 
@@ -145,14 +145,21 @@ pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, claim: &C
     })
 }
 
-/// Returns whether a node that had crashed was down before a delay reached its limit. The crash may explain the delay.
+/// Returns whether a node that had crashed was down before a delay reached its limit. The crash may explain the delay,
+/// unless the delay went on for a whole limit after the node's return.
 pub(super) fn follows_crash(facts: &Facts<'_>, delay: &Delay) -> bool {
+    let limit = facts.recovery_limit;
+    let leaves_limit = |from| {
+        let rest = Wait { from, ..delay.wait };
+        from <= delay.wait.from
+            || (rest.length() >= limit && !facts.lost_time().explains(rest, limit))
+    };
     facts.observations.iter().filter_map(Observation::crash).any(|crash| {
         let has_returned = facts.observations.iter().any(|seen| {
             let is_ready = matches!(seen.what, Observed::Ready { node } if node == crash.node);
-            is_ready && (crash.time..=delay.wait.from).contains(&seen.time)
+            is_ready && seen.time >= crash.time && leaves_limit(seen.time)
         });
-        !has_returned && time_between(delay.wait.from, crash.time) < facts.recovery_limit
+        !has_returned && time_between(delay.wait.from, crash.time) < limit
     })
 }
 
