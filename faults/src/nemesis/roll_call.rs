@@ -4,16 +4,26 @@
 //! *needed*, so one that is stuck causes a silence, which `vigil` decides. Each new leader *serves* the reads that
 //! follow every round, so one whose state is damaged gives a wrong answer. The node that is taken away has already
 //! led, so a roll call does not repair what it has yet to see.
+//!
+//! A node gets stuck most often when it returns from an absence, and a restart cures that. So a single round of a roll
+//! call also comes between the two.
 
+use crate::classes::registry;
+use crate::environment::Receipt;
+use crate::schedule::Round;
+use crate::schedule::budget::restarts_nodes;
 use history::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// After a roll call, other rounds go on for so many times its length. The first one comes after half of that.
-const SPACING: u32 = 8;
+const SPACING: u32 = 12;
 /// What a round takes besides its failover: the margin of the fault, the recovery and the reads.
 const ROUND_OVERHEAD: Duration = Duration::from_millis(700);
+
+/// After a briefer absence, a node has little to catch up on.
+const LEAST_ABSENCE: Duration = Duration::from_secs(1);
 
 /// A roll call that has begun.
 struct Progress {
@@ -30,11 +40,41 @@ pub(super) struct RollCalls {
     due: Option<Instant>,
     current: Option<Progress>,
     has_begun_last: bool,
+    /// Whether a node has been away since the last round of a roll call.
+    has_had_absence: bool,
 }
 
 impl RollCalls {
     pub(super) fn new(nodes: usize) -> Self {
-        Self { nodes, start: Instant::now(), due: None, current: None, has_begun_last: false }
+        Self {
+            nodes,
+            start: Instant::now(),
+            due: None,
+            current: None,
+            has_begun_last: false,
+            has_had_absence: false,
+        }
+    }
+
+    /// Takes note of the round `name`, which has ended.
+    pub(super) fn learn(&mut self, name: &str, receipts: &[Receipt]) {
+        let is_absence = |receipt: &Receipt| {
+            let takes_down =
+                registry::by_name(&receipt.fault).is_some_and(|fault| fault.class().takes_down);
+            let length_ns =
+                receipt.healed.map_or(0, |healed| healed.0.saturating_sub(receipt.injected.0));
+            (takes_down || !receipt.cut.is_empty())
+                && Duration::from_nanos(length_ns) >= LEAST_ABSENCE
+        };
+        self.has_had_absence =
+            name != Round::ROLL_CALL && (self.has_had_absence || receipts.iter().any(is_absence));
+    }
+
+    /// Returns whether a single round of a roll call should come before `round`.
+    pub(super) fn must_precede(&self, round: &Round) -> bool {
+        let mut classes = round.schedule.classes().into_iter().filter_map(registry::by_name);
+        // A failover restarts only the leader, and needs the other nodes as a roll call does.
+        self.has_had_absence && round.name != Round::FAILOVER && classes.any(restarts_nodes)
     }
 
     /// Begins a roll call if one is due, unless the last one will soon follow.

@@ -144,6 +144,7 @@ impl Nemesis {
                 // Each further round of a roll call would meet the same silence.
                 interlude.roll_calls.end();
             }
+            interlude.roll_calls.learn(&round.name, &receipts);
             interlude.vigil.learn(hold, round, &receipts);
             played.receipts.extend_from_slice(&receipts);
             played.unhealed.extend(unhealed);
@@ -159,6 +160,8 @@ struct Interlude<'a> {
     generator: Generator<'a>,
     vigil: Vigil<'a>,
     roll_calls: RollCalls,
+    /// A round that was drawn, and waits for a round of a roll call.
+    postponed: Option<Round>,
     listed: VecDeque<&'a Round>,
     timed: &'a [Entry],
     start: Instant,
@@ -176,6 +179,7 @@ impl<'a> Interlude<'a> {
         Self {
             environment,
             roll_calls: RollCalls::new(generator.called_nodes()),
+            postponed: None,
             generator,
             vigil: Vigil::new(playback, environment),
             listed: playback.rounds.iter().collect(),
@@ -244,16 +248,34 @@ impl<'a> Interlude<'a> {
 
     /// Returns the next round of a roll call, or else draws a round. The last roll call follows when no round fits.
     fn next_drawn(&mut self) -> Option<Round> {
+        if let Some(postponed) = self.postponed.take() {
+            return Some(postponed);
+        }
+
         let left = self.left();
         if self.generator.has_time_for_roll_call(left) {
             self.roll_calls.begin_if_due(self.generator.failover.assumed(), left);
         }
-        let round = self.next_of_roll_call().or_else(|| self.generator.next(left));
+        let round = self.next_of_roll_call().or_else(|| self.draw(left));
         if round.is_some() || self.overtime.is_zero() {
             return round;
         }
         self.roll_calls.begin_last();
         self.next_of_roll_call()
+    }
+
+    /// Draws a round. If its restarts might cure a node that is stuck, returns a round of a roll call first.
+    fn draw(&mut self, left: Duration) -> Option<Round> {
+        let round = self.generator.next(left)?;
+        let spare = left.saturating_sub(round.length() + self.generator.owed_time());
+        if !self.overtime.is_zero()
+            && self.roll_calls.must_precede(&round)
+            && let Some(roll_call) = self.generator.roll_call(spare)
+        {
+            self.postponed = Some(round);
+            return Some(roll_call);
+        }
+        Some(round)
     }
 
     fn next_of_roll_call(&mut self) -> Option<Round> {

@@ -149,7 +149,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Returns how long the rounds that the run owes will probably take.
-    fn owed_time(&self) -> Duration {
+    pub(super) fn owed_time(&self) -> Duration {
         let classes = self.untested.keys().filter(|class| self.owes_class(class)).count();
         let rows = self.table.iter().filter(|row| row.recipe.is_owed && !row.is_played).count();
         (TIME_PER_CLASS + self.failover.assumed()) * (classes + rows / 2) as u32

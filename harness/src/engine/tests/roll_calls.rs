@@ -60,6 +60,19 @@ fn a_roll_call_stays_within_the_claims_and_the_faults_of_the_run() {
 }
 
 #[test]
+fn the_nodes_are_needed_between_a_long_absence_and_the_next_restart() {
+    let run = Simulation::of_file(&format!("{KEYS}durable = true"))
+        .run("--faults partition,kill --time 60s --rate 10");
+    let rounds = moments::read(&run.folder).unwrap().unwrap().rounds;
+    let later = rounds.iter().skip_while(|round| round.name != "long-absence").skip(1);
+    let mut later = later.filter(|round| round.name != faults::Round::FAILOVER);
+    let is_roll_call = |round: &faults::Round| round.name == faults::Round::ROLL_CALL;
+    let first =
+        later.find(|round| is_roll_call(round) || round.schedule.classes().contains(&"kill"));
+    assert!(first.is_some_and(is_roll_call), "{first:?}");
+}
+
+#[test]
 fn a_run_of_a_minute_has_a_long_absence_beside_other_faults() {
     let run = Simulation::of_file(&format!("{KEYS}durable = true"))
         .run("--faults partition,pause --time 60s")

@@ -40,11 +40,12 @@ fn a_write_that_is_gone_after_an_outage_is_told_once_as_lost_and_without_advice(
 
 #[test]
 fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
+    // With this seed, every missed write is seen later. One that may be lost would rule the advice out.
     let is_advised = |system: Simulation, flags: &str| {
         let lag = |is_on| move |cluster: &Cluster| cluster.set_lagging(N2, is_on);
         let run =
             system.replying(|_| Reply::Stale).at(SECOND, lag(true)).at(SECOND * 4, lag(false));
-        dbg!(told(&run.run(&format!("--faults none --time 6s {flags}")).expect(Exit::Invalid)))
+        told(&run.run(&format!("--faults none --time 6s --seed 2 {flags}")).expect(Exit::Invalid))
             .contains("`--consistency ")
     };
 
