@@ -76,16 +76,16 @@ async fn a_restart_is_struck_only_if_its_moment_comes() {
     }
 }
 
-/// Plays two minutes on nodes that survive the loss of only one, and log three lines at different rates.
+/// Plays four minutes on nodes that survive the loss of only one, and log three lines at different rates.
 async fn run(seed: u64, rounds: Vec<Round>) -> MomentLog {
     let every = |ms, line| {
-        (0..120_000).step_by(ms).zip((1..=3).cycle()).map(move |(at, node)| (at, node, line))
+        (0..240_000).step_by(ms).zip((1..=3).cycle()).map(move |(at, node)| (at, node, line))
     };
     let environment =
         cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(1900, "rare")));
     // A strike in a restart may try to kill a node that is not up yet.
     environment.seen.lock().unwrap().refuses_second_kill = true;
-    let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(120), seed);
+    let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(240), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
 
     let playback = Playback { rounds, strikes_moments: true, ..known_timers() };

@@ -209,7 +209,7 @@ fn drawn_rings_leave_a_node_that_can_lead() {
 #[test]
 fn intensities_say_how_dense_a_class_is() {
     let share = |intensity: Intensity| {
-        let mut settings = Settings::new(&ALL, 5, seconds(600), 7);
+        let mut settings = Settings::new(&ALL, 5, seconds(1800), 7);
         settings.intensities.insert("kill".to_owned(), intensity);
         let rounds = draw_rounds(&settings);
         1000 * rounds.iter().filter(|round| round.name == "kill").count() / rounds.len()

@@ -139,7 +139,9 @@ impl Builder<'_> {
                 return None;
             }
             draft.target = target;
-            draft.shape = step.shape;
+            // A class of a theme may have drawn a shape that does not suit this target.
+            let is_shaped_theme = matches!(step.class, Choice::Theme) && draft.shape.is_some();
+            draft.shape = if is_shaped_theme { Some(Isolate) } else { step.shape };
         }
         // A small form tests less than its class, and a short run may have no other fault of it.
         if matches!(step.class, Choice::Theme) && self.playback.load.is_some() {

@@ -46,7 +46,10 @@ pub(super) fn schedule_wait(plan: &Plan) -> Duration {
 /// Completes when the work that began at `start` should end.
 pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     await_enough(run, start).await;
-    await_decision(run).await;
+    // A replay with a limit only looks for a failure that came within it.
+    if run.options.work_limit.is_none() {
+        await_decision(run).await;
+    }
 }
 
 /// Waits until the last roll call has ended, and the keys have been read under its last leader.

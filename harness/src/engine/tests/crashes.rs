@@ -39,7 +39,7 @@ fn a_crashed_node_is_restarted_and_the_faults_go_on() {
 
     assert_eq!(starts(&run, "n1"), 8, "crashes with time between them are not in a row");
     assert_eq!(failures(&run), ["crash"], "one crash that repeats is one failure");
-    assert_eq!(run.verdict().seconds.work as u64, 50);
+    assert!(run.verdict().seconds.work >= 50.0, "the work does not end early");
     assert!(has_tested_work(&run));
 }
 

@@ -192,7 +192,7 @@ fn a_late_answer_does_not_hide_a_stall() {
     let run = Simulation::of_file("recovery_limit = '10s'\ndurable = true")
         .schedule(kill)
         .replying(|call| {
-            let is_slow = call.heals > 0 && call.since_heal < Duration::from_secs(14);
+            let is_slow = call.heals == 1 && call.since_heal < Duration::from_secs(14);
             if is_slow { Reply::Slow(Duration::from_millis(2200)) } else { Reply::Serve }
         })
         .run("--nodes 1 --time 25s")

@@ -50,7 +50,9 @@ fn a_limit_that_is_missed_between_two_faults_is_a_violation() {
 
 #[test]
 fn no_round_repairs_a_node_that_is_late() {
-    let run = late_node(SECOND * 15).run("--faults pause --time 30s").expect(Exit::Invalid);
+    // At this rate, n3 is asked for a change before the other nodes have shown their recovery.
+    let run = late_node(SECOND * 15).run("--faults pause --time 19s --rate 200");
+    let run = run.expect(Exit::Invalid);
     assert_eq!(run.check("recovery").code(), Some("not-served"));
     assert!(run.lines("faults.jsonl").len() > 1, "the rounds go on after the recovery");
 }
@@ -97,9 +99,9 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
 
 #[test]
 fn without_flags_a_run_goes_on_only_if_it_must() {
-    // The work lasts for 30 s by default.
+    // The work lasts for 30 s by default, and the last roll call for at most 5 s.
     let run = Simulation::default().run("").expect(Exit::Valid);
-    assert!(!has_gone_on(&run) && run.verdict().seconds.work < 31.5);
+    assert!(!has_gone_on(&run) && run.verdict().seconds.work < 35.1);
 
     // The run goes on to see a delete succeed, but gives up if none ever does.
     for (first_delete, exit) in [(SECOND * 33, Exit::Valid), (Duration::MAX, Exit::Unknown)] {

@@ -224,9 +224,10 @@ static GENERAL: &[Recipe] = &[
     recipe("absence", 7, &[ABSENCE.length(Long), DEPOSE.after(0, 150, 600), MEANWHILE])
         .under(Work::Heavy(Growth)),
     // Outlasts the server's own timers and buffers. A node that is cut off keeps running, so its timers expire too.
+    // A long run plays this row once, and never draws it.
     recipe(
         LONG_ABSENCE,
-        1,
+        0,
         &[
             any(FirstOf(&[
                 isolate(Follower).resetting(),
