@@ -192,7 +192,7 @@ impl Store {
 
         let write_time = match self.code.speed {
             Speed::Slow if !is_read => Duration::from_millis(100),
-            Speed::Overloaded if !is_read => Duration::from_millis(200),
+            Speed::Overloaded if !is_read => Duration::from_millis(250),
             _ => return Reply::Serve,
         };
         let wait = self.queue() + write_time;
