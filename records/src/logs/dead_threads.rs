@@ -236,7 +236,7 @@ struct Search {
 }
 
 impl Search {
-    /// Takes the next line of a log. Returns the thread whose report has ended before that line.
+    /// Takes the next line of a log. If the line follows a complete report, returns the dead thread of that report.
     fn add(&mut self, time: Option<Nanos>, line: &str) -> Option<DeadThread> {
         if self.open.as_mut().is_some_and(|report| report.add(line)) {
             return None;

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 /// How long to wait for the usual roles once clients are served. The number of leaders may change for good.
 const ROLES_LIMIT: Duration = Duration::from_secs(10);
-/// How long to wait for a follower whose index stands still. By then it has a duty, which makes the next round wait.
+/// How long to wait while the index of a follower stands still. After this time, the module `replicas` has noticed
+/// the stall, and delays the next round itself.
 const STANDSTILL_LIMIT: Duration = Duration::from_secs(5);
 
 /// A node's role and log indexes. The indexes are zero if the system reports none.

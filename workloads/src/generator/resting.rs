@@ -39,7 +39,7 @@ pub(super) struct RestingKeys {
     changes_since_inquiry: u64,
     /// The keys whose first write is in flight.
     opened: HashSet<String>,
-    /// The keys whose first write was acknowledged or left open, in that order.
+    /// Keys with a first write that was acknowledged or is waiting for a late answer, oldest first.
     written: Vec<String>,
     /// Every second one of them, until it gets its second change.
     changeable: Vec<String>,

@@ -25,7 +25,8 @@ pub(crate) fn with_reuse(clients: Arc<dyn Clients>, may_redirect: bool) -> Arc<d
 struct ClientPool {
     clients: Arc<dyn Clients>,
     may_redirect: bool,
-    /// Whether the clients are for patient workers. A program keeps the timeout that it was told at its start.
+    /// Whether the clients are for patient workers. They need their own pool, because the timeout of a running client
+    /// program cannot change.
     is_patient: bool,
     idle: Mutex<IdleClients>,
 }

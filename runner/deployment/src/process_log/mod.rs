@@ -424,8 +424,8 @@ impl ProcessLog {
         self.restart_codes.get(&node).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether a node has ended by itself, and is to be started again. A node that was told to leave, or that
-    /// may refuse damaged files, is left to its fault.
+    /// Returns whether a node has exited by itself and needs a restart. If a fault has removed the node or damaged its
+    /// files, that fault restarts the node instead.
     pub(super) fn awaits_restart(&self, node: NodeId) -> bool {
         if self.pid(node).is_some() || self.may_exit(node) || self.damaged.contains(&node) {
             return false;

@@ -276,7 +276,7 @@ impl ChildClient {
                 let rest = if rest.is_empty() { rest } else { format!(" after {}", quoted(&rest)) };
                 ("client-ended", format!("it {how}{rest}"))
             }
-            // The process was told a longer timeout, so its silence is no finding. Its end closes its connection.
+            // A patient process has a longer timeout, so it may still be waiting. Ending it closes its connection.
             Err(_) if patience::is_patient() => {
                 let message = "no answer in time".to_owned();
                 return Err(ClientError {

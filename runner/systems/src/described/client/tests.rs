@@ -121,7 +121,7 @@ async fn a_patient_process_may_answer_late_and_its_silence_is_no_finding() {
     assert!(unknown("timeout")(&ended), "{ended:?}");
     assert!(!client.is_reusable() && notes.findings().is_empty(), "the process is ended quietly");
 
-    // The process was told to wait for 40 s more than the usual 500 ms.
+    // A patient process gets the usual timeout of 500 ms, plus 40 s.
     let told = || String::from_utf8_lossy(&notes.said.lock()).contains(r#""attempt_ms":40500"#);
     until("the first line", told).await;
 }
