@@ -215,8 +215,10 @@ impl OpenReport {
         let mut messages = lines.filter(|line| !line.starts_with([' ', '\t']));
         messages.any(|line| {
             // The name of a Java thread says nothing about its error.
-            let named = line.split_once("\" ").filter(|_| line.starts_with("Exception in thread"));
-            let error = named.map_or(line, |(_thread, error)| error);
+            let error = match line.split_once("\" ") {
+                Some((_thread, error)) if line.starts_with("Exception in thread") => error,
+                _ => line,
+            };
             INTERRUPTIONS.split('|').any(|part| error.contains(part))
         })
     }

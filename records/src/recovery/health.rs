@@ -73,8 +73,9 @@ impl Health {
     }
 
     pub(super) fn set_status(&mut self, node: NodeId, progress: Option<Progress>, claim: &Claim) {
-        let peers = claim.kinds.iter().find(|nodes| nodes.contains(&node));
-        if let (Some(progress), Some(peers)) = (progress, peers) {
+        if let Some(progress) = progress
+            && let Some(peers) = claim.kinds.iter().find(|nodes| nodes.contains(&node))
+        {
             self.indexes.report(node, progress, peers);
         }
         self.statuses.remove(&node);

@@ -383,9 +383,10 @@ impl<'a> Trial<'a> {
         let log = LogFile { name: self.node.to_string(), path: self.sandbox.folder.log.path() };
         let thread = dead_threads::read(&log).find(|thread| !thread.is_ordinary);
         // The error may have ended an earlier process, which `restart_on` allows.
-        let Some(thread) = thread.filter(|_| self.server.restart_codes().is_empty()) else {
+        if !self.server.restart_codes().is_empty() {
             return Ok(());
-        };
+        }
+        let Some(thread) = thread else { return Ok(()) };
 
         self.end.set(Some(ServerEnd { kind: ExitKind::Crash, status: None, asks_restart: false }));
         let what = format!("{} lost a thread{}", self.node, error_suffix(&thread.lines));

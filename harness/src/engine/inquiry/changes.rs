@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn a_change_is_read_once_under_each_leader() {
-        let (n1, n2) = (Some(NodeId(1)), Some(NodeId(2)));
+        let n1 = Some(NodeId(1));
+        let n2 = Some(NodeId(2));
         let mut changes = Changes::default();
         changes.add("a", Nanos(1));
         changes.add("b", Nanos(2));

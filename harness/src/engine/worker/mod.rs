@@ -79,7 +79,7 @@ impl Worker {
     /// halves have odd and even numbers.
     fn open(self, late: Option<&LateAnswers>) -> ReadyWorker {
         let is_patient = !self.role.reads_only() && matches!(self.number % 4, 1 | 2);
-        let late = late.filter(|_| is_patient).cloned();
+        let late = if is_patient { late.cloned() } else { None };
         let mut context = self.context.clone();
         if let Some(late) = &late {
             context.clients = Arc::clone(&late.clients);

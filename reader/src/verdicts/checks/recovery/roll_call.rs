@@ -16,7 +16,8 @@ use std::collections::BTreeSet;
 impl Check {
     /// Describes the nodes that have shown their state: `n1 n2 n3 were needed · n1 n3 served`.
     pub(crate) fn examined(&self) -> Option<String> {
-        let (needed, served) = (&self.details.needed_nodes, &self.details.served_nodes);
+        let needed = &self.details.needed_nodes;
+        let served = &self.details.served_nodes;
         let mut parts = Vec::new();
         if !needed.is_empty() {
             parts.push(format!("{} were needed", names(needed)));
