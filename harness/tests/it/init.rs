@@ -1,6 +1,6 @@
 //! Tests that what `harness init` writes can be run.
 
-use crate::command::{Left, Place, side_by_side};
+use crate::command::{Left, Place};
 use crate::described::place_to_run;
 use crate::skip::{has_disks, has_program, say};
 use std::collections::BTreeSet;
@@ -51,11 +51,13 @@ fn place_with_disks() -> Option<Place> {
 
 /// Runs `harness init new` with these flags, and then the run that it prints, which must be valid.
 ///
-/// The run is shortened, but goes on until it has tested enough. `.ci/templates` runs it as it is printed.
+/// The run is shortened and has fewer clients, but goes on until it has tested enough. `.ci/templates` runs it as it is
+/// printed. Such runs keep a processor busy, so the tests play them in turn.
 fn assert_printed_run_is_valid(place: &Place, flags: &str) {
     let printed = place.harness(&format!("init new {flags}")).stdout;
     let (_, words) = printed.lines().find_map(|line| line.split_once("harness run ")).unwrap();
-    let mut command = place.command(&format!("run --min-time 2s --results ../results {words}"));
+    let mut command =
+        place.command(&format!("run --min-time 2s --clients 5 --results ../results {words}"));
     let left = Left::of(command.current_dir(place.directory.path().join("new")).output().unwrap());
     if left.code == 254 && left.stderr.contains("install the package") {
         return say(&format!("skipped: {}", left.stderr));
@@ -65,20 +67,19 @@ fn assert_printed_run_is_valid(place: &Place, flags: &str) {
 
 #[test]
 fn the_printed_run_of_each_stand_in_is_valid() {
-    let templates = ["", "--client http", "--example api", "--example model", "--example tls"];
-    side_by_side(templates, |flags| {
+    for flags in ["", "--client http", "--example api", "--example model", "--example tls"] {
         let Some(place) = place_with_disks() else { return };
         assert_printed_run_is_valid(&place, flags);
-    });
+    }
 }
 
 #[test]
 fn the_printed_run_of_each_protocol_is_valid() {
     let postgres = cfg!(feature = "postgres").then_some("postgres");
-    side_by_side(["grpc", "redis", "etcd"].into_iter().chain(postgres), |name| {
+    for name in ["grpc", "redis", "etcd"].into_iter().chain(postgres) {
         let Some(place) = place_with_disks() else { return };
         assert_printed_run_is_valid(&place, &format!("--client {name}"));
-    });
+    }
 }
 
 #[test]
