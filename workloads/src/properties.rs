@@ -44,6 +44,8 @@ pub struct Properties {
     pub reads: &'static [&'static str],
     /// The functions that follow past changes and change nothing. A read-only replica can serve them.
     pub subscriptions: &'static [&'static str],
+    /// The functions that hand a message over. A client that invokes only these holds no message and no subscription.
+    pub sends: &'static [&'static str],
     /// The answers that a history must have to test the whole promise. A valid verdict names those that it lacks.
     pub needed_answers: &'static [NeededAnswer],
     /// The answers in which [`plant_violations`](crate::plant_violations) plants violations.
@@ -85,6 +87,7 @@ impl Properties {
         opt_in: &[],
         reads: &["read", "contains"],
         subscriptions: &[],
+        sends: &[],
         needed_answers: &[CHANGE_READ, ITEM_DEQUEUED],
         answers: AnswerSource::Whole("read"),
         violations: &[

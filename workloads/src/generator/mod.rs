@@ -97,6 +97,9 @@ pub trait Generator: Send {
     /// overwrite it, because a late acknowledgement could then be explained even if the change was lost.
     fn leave_open(&mut self, _invocation: &Invocation) {}
 
+    /// Reports how an operation that stayed open has ended, so that the final reads can cover it.
+    fn complete_late(&mut self, _invocation: &Invocation, _completion: &Completion) {}
+
     /// Stops generating `f`, because the system does not support it. Generators that have no other function ignore
     /// this.
     fn exclude(&mut self, f: &str) {

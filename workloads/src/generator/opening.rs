@@ -159,6 +159,10 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.leave_open(invocation);
     }
 
+    fn complete_late(&mut self, invocation: &Invocation, completion: &Completion) {
+        self.usual.complete_late(invocation, completion);
+    }
+
     fn exclude(&mut self, f: &str) {
         self.excluded.push(f.to_owned());
         self.usual.exclude(f);

@@ -5,6 +5,9 @@
 //! The answer enters the history like any other, and the generator leaves its key alone. The other workers hang up,
 //! which provokes other bugs.
 //!
+//! A consumer must not wait in the background, because it may hold messages. A patient worker of a queue or a log
+//! therefore has a second client that only sends, and only that one waits.
+//!
 //! Invariants:
 //! - Whatever judges the service of a node sees a timeout, at the time of the timeout; see `Recorder::time_out`.
 //! - At most [`MAX_OPEN`] operations are in the background. Any further one hangs up at its timeout.
@@ -14,6 +17,7 @@ use super::clients::Clients;
 use super::leader_search::has_stateless_clients;
 use super::reuse::HeldClient;
 use super::session::WorkerContext;
+use super::{SharedGenerator, lock};
 use history::{Nanos, NodeId};
 use records::recovery::RecoveryState;
 use runner::recording::recorder::{OpenOperation, RecordError};
@@ -23,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
-use workloads::{BoxFuture, Completion};
+use workloads::{BoxFuture, Completion, Invocation};
 
 /// How many operations of a run may be in the background. Each holds a connection, and perhaps a process.
 const MAX_OPEN: usize = 16;
@@ -44,9 +48,10 @@ pub(super) struct LateAnswers {
 }
 
 impl LateAnswers {
-    /// Returns `None` if a client in the background could hold what others need, such as a lock or messages.
+    /// Returns `None` if any client in the background could hold what others need, such as a lock.
     pub(super) fn new(context: &WorkerContext) -> Option<Self> {
-        has_stateless_clients(context.workload).then(|| Self {
+        let has_senders = !context.workload.properties().sends.is_empty();
+        (has_senders || has_stateless_clients(context.workload)).then(|| Self {
             clients: context.clients.patient().unwrap_or_else(|| Arc::clone(&context.clients)),
             places: Arc::new(Semaphore::new(MAX_OPEN)),
         })
@@ -56,6 +61,7 @@ impl LateAnswers {
 /// The operations that one worker has left open. If this is dropped, they stay open in the history.
 pub(super) struct Background {
     context: WorkerContext,
+    generator: SharedGenerator,
     places: Arc<Semaphore>,
     /// Becomes true at the end of the work.
     end: watch::Receiver<bool>,
@@ -66,10 +72,11 @@ impl Background {
     pub(super) fn new(
         late: &LateAnswers,
         context: &WorkerContext,
+        generator: SharedGenerator,
         end: watch::Receiver<bool>,
     ) -> Self {
         let places = Arc::clone(&late.places);
-        Self { context: context.clone(), places, end, tasks: JoinSet::new() }
+        Self { context: context.clone(), generator, places, end, tasks: JoinSet::new() }
     }
 
     /// Returns a place for an operation, unless all are taken or the work has ended.
@@ -85,14 +92,17 @@ impl Background {
     pub(super) fn add(
         &mut self,
         place: OwnedSemaphorePermit,
+        invocation: Invocation,
         mut operation: OpenOperation,
         node: Option<NodeId>,
         mut call: Call,
         patience: Patience,
     ) -> Result<(), RecordError> {
         self.context.recorder.time_out(&mut operation, node);
+        lock(&self.generator).leave_open(&invocation);
 
         let context = self.context.clone();
+        let generator = Arc::clone(&self.generator);
         let end = self.end.clone();
         self.tasks.spawn(async move {
             let _place = place;
@@ -105,6 +115,7 @@ impl Background {
                     call.await
                 }
             };
+            lock(&generator).complete_late(&invocation, &completion);
             context.recorder.complete(operation, &completion, client.node().or(node)).map(drop)
         });
 

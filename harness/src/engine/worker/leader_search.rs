@@ -90,5 +90,5 @@ pub(super) fn refusal(completion: &Completion) -> Option<&str> {
 pub(crate) fn has_stateless_clients(workload: &dyn Workload) -> bool {
     let object = workload.properties().object;
     matches!(object, Object::Register | Object::Counter | Object::Set | Object::GrowingSet)
-        || workload.check() == "isolation"
+        || matches!(workload.check(), "isolation" | "balances")
 }

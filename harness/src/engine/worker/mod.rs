@@ -33,7 +33,7 @@ pub(crate) use session::{Session, WorkerContext};
 
 use late::{Background, LateAnswers};
 use runner::recording::recorder::RecordError;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -52,6 +52,8 @@ const LONGEST_PAUSE_AFTER_REDIRECT: Duration = Duration::from_millis(500);
 /// How long the work waits for its clients to become ready.
 const PREPARE_LIMIT: Duration = Duration::from_secs(60);
 
+type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
+
 /// One client of the work phase.
 pub(crate) struct Worker {
     /// The number of the worker, from 0.
@@ -63,7 +65,7 @@ pub(crate) struct Worker {
     /// When operations start; shared by all workers.
     pub pace: Arc<Pace>,
     /// Which operations are invoked; shared by all workers.
-    pub generator: Arc<Mutex<Box<dyn Generator>>>,
+    pub generator: SharedGenerator,
     /// The recorder and the clients.
     pub context: WorkerContext,
 }
@@ -80,14 +82,18 @@ impl Worker {
     fn open(self, late: Option<&LateAnswers>) -> ReadyWorker {
         let is_patient = !self.role.reads_only() && matches!(self.number % 4, 1 | 2);
         let late = if is_patient { late.cloned() } else { None };
-        let mut context = self.context.clone();
-        if let Some(late) = &late {
-            context.clients = Arc::clone(&late.clients);
-        }
+        let usual = || self.session(&self.context.clients);
+        let (session, sender) = match late.as_ref().map(|late| self.session(&late.clients)) {
+            Some(patient) if has_stateless_clients(self.context.workload) => (patient, None),
+            sender => (usual(), sender),
+        };
+        ReadyWorker { worker: self, session, sender, late }
+    }
 
+    fn session(&self, clients: &Arc<dyn Clients>) -> Session {
+        let context = WorkerContext { clients: Arc::clone(clients), ..self.context.clone() };
         let session = Session::of(context, self.role).of_worker(self.number);
-        let session = if self.single_attempts { session.with_single_attempts() } else { session };
-        ReadyWorker { worker: self, session, late }
+        if self.single_attempts { session.with_single_attempts() } else { session }
     }
 
     /// Performs operations at the pace of the run until `end` becomes true. Backs off exponentially while they are
@@ -95,17 +101,24 @@ impl Worker {
     async fn run_in(
         self,
         mut session: Session,
+        mut sender: Option<Session>,
         late: Option<LateAnswers>,
         mut end: watch::Receiver<bool>,
     ) -> Result<(), RecordError> {
         let caller = Caller { worker: self.number, reads_only: self.role.reads_only() };
         let mut pause = FIRST_PAUSE_AFTER_FAIL;
-        let mut background = late.map(|late| Background::new(&late, &self.context, end.clone()));
+        let sends = self.context.workload.properties().sends;
+        let mut background = late.map(|late| {
+            Background::new(&late, &self.context, Arc::clone(&self.generator), end.clone())
+        });
 
         loop {
             let turn = async {
                 // A worker takes a start time only when it can keep it, so that the others keep up the rate.
                 session.ready().await;
+                if let Some(sender) = &mut sender {
+                    sender.ready().await;
+                }
                 self.pace.await_turn(caller.reads_only).await;
             };
             tokio::select! {
@@ -117,12 +130,17 @@ impl Worker {
             self.generator().emphasize(self.pace.emphasis());
             self.generator().scale_weights(self.pace.weight_factors());
             let invocation = self.generator().next(&caller);
-            let performed = self.perform(&mut session, &invocation, background.as_mut());
+            let (session, background) = match &mut sender {
+                Some(sender) if sends.contains(&invocation.f) => (sender, background.as_mut()),
+                Some(_) => (&mut session, None),
+                None => (&mut session, background.as_mut()),
+            };
+            let performed = perform(session, &invocation, background);
             let completion = self.pace.under_load(performed).await?;
             self.generator().complete(&caller, &invocation, &completion);
 
             if leader_search::refusal(&completion).is_some() {
-                let rest = self.rest_after(&session, &completion);
+                let rest = self.rest_after(session, &completion);
                 tokio::time::sleep(pause.max(rest)).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
             } else {
@@ -138,21 +156,6 @@ impl Worker {
         }
     }
 
-    /// Performs an operation. If it moves to the `background`, the result is a timeout, whatever is recorded later.
-    async fn perform(
-        &self,
-        session: &mut Session,
-        invocation: &Invocation,
-        background: Option<&mut Background>,
-    ) -> Result<Completion, RecordError> {
-        let Some(background) = background else { return session.perform(invocation).await };
-        if let Some(completion) = session.perform_patiently(invocation, background).await? {
-            return Ok(completion);
-        }
-        self.generator().leave_open(invocation);
-        Ok(session::timed_out())
-    }
-
     /// Returns how long the worker leaves its turns to the others after a refusal.
     fn rest_after(&self, session: &Session, completion: &Completion) -> Duration {
         if !session.stays_with_follower(completion) {
@@ -161,15 +164,32 @@ impl Worker {
         (self.pace.mean_gap() * TURNS_AFTER_REDIRECT).min(LONGEST_PAUSE_AFTER_REDIRECT)
     }
 
-    fn generator(&self) -> std::sync::MutexGuard<'_, Box<dyn Generator>> {
-        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    fn generator(&self) -> MutexGuard<'_, Box<dyn Generator>> {
+        lock(&self.generator)
     }
+}
+
+/// Performs an operation. If it moves to the `background`, the result is a timeout, whatever is recorded later.
+async fn perform(
+    session: &mut Session,
+    invocation: &Invocation,
+    background: Option<&mut Background>,
+) -> Result<Completion, RecordError> {
+    let Some(background) = background else { return session.perform(invocation).await };
+    let completion = session.perform_patiently(invocation, background).await?;
+    Ok(completion.unwrap_or_else(session::timed_out))
+}
+
+fn lock(generator: &SharedGenerator) -> MutexGuard<'_, Box<dyn Generator>> {
+    generator.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A worker whose client has been started.
 pub(crate) struct ReadyWorker {
     worker: Worker,
     session: Session,
+    /// The patient client, if `session` may hold messages and so must hang up.
+    sender: Option<Session>,
     /// Set if the worker waits for late answers.
     late: Option<LateAnswers>,
 }
@@ -181,7 +201,7 @@ impl ReadyWorker {
     /// # Errors
     /// When an operation could not be recorded. The run then cannot continue.
     pub(crate) async fn run(self, end: watch::Receiver<bool>) -> Result<(), RecordError> {
-        self.worker.run_in(self.session, self.late, end).await
+        self.worker.run_in(self.session, self.sender, self.late, end).await
     }
 }
 

@@ -197,10 +197,10 @@ impl Session {
         let (operation, request) = self.invoke(invocation).await?;
         let context = self.context.clone();
         let mut client = self.client.take();
-        let invocation = invocation.clone();
+        let sent = invocation.clone();
         let patience = Patience::default();
         let mut call: Call = Box::pin(patience.scope(async move {
-            let completion = request.send(&context, client.as_mut(), &invocation).await;
+            let completion = request.send(&context, client.as_mut(), &sent).await;
             (client, completion)
         }));
 
@@ -210,7 +210,7 @@ impl Session {
             node = patience.overdue() => {
                 if let Some(place) = background.reserve() {
                     let node = node.or(request.asked);
-                    background.add(place, operation, node, call, patience.clone())?;
+                    background.add(place, invocation.clone(), operation, node, call, patience.clone())?;
                     self.leave_operation(node);
                     return Ok(None);
                 }

@@ -455,7 +455,9 @@ async fn the_background_is_bounded_and_empty_after_the_work() {
     let recorder = &context.recorder;
     let late = LateAnswers::new(&context).unwrap();
     let (stop, end) = watch::channel(false);
-    let mut background = Background::new(&late, &context, end);
+    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
+    let generator = Arc::new(Mutex::new(context.workload.generator(&settings).unwrap()));
+    let mut background = Background::new(&late, &context, generator, end);
     // `Flaky` ignores its deadline, so the session times out after 2.5 s. This one does so sooner.
     let hasty = WorkerContext { deadline: Duration::ZERO, ..context.clone() };
     let mut session = Session::open(hasty, None);
@@ -476,4 +478,77 @@ async fn the_background_is_bounded_and_empty_after_the_work() {
     tokio::time::timeout(Duration::from_secs(3), background.drain()).await.unwrap().unwrap();
     assert_eq!(recorder.len(), 120, "each has ended within about one deadline");
     assert_eq!(recorder.failing_keys(Duration::ZERO).len(), 16, "their keys must be tried again");
+}
+
+/// Answers everything, but only after the timeout.
+struct Tardy;
+
+impl KvClient for Tardy {
+    fn call<'a>(
+        &'a mut self,
+        _operation: &'a KvOperation,
+        _deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        unreachable!("these workloads have no registers")
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        _invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<serde_json::Value, ClientError>> {
+        Box::pin(async move {
+            tokio::time::sleep(deadline * 2).await;
+            Ok(json!(7))
+        })
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        None
+    }
+}
+
+impl Clients for Tardy {
+    fn client(&self, _node: Option<NodeId>, _reader: bool) -> Box<dyn KvClient> {
+        Box::new(Self)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_client_that_holds_nothing_waits_for_a_late_answer() {
+    let by_name = |name| workloads::by_name(name).unwrap();
+    let broker = by_name("queue").for_model("at-least-once").unwrap();
+    for (workload, answered, why) in [
+        (by_name("bank"), &["read", "transfer"][..], "its client holds nothing"),
+        (broker, &["enqueue"], "a consumer may hold a message"),
+        (by_name("kafka"), &["send"], "a consumer may hold a subscription"),
+        (by_name("lock"), &[], "any client may hold a lock"),
+    ] {
+        let context =
+            WorkerContext { workload, clients: Arc::new(Tardy), ..context(&Arc::default()) };
+        let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
+        let generator = Arc::new(Mutex::new(workload.generator(&settings).unwrap()));
+        let patient = Worker {
+            number: 1,
+            role: ClientRole::Pinned(NodeId(1)),
+            single_attempts: true,
+            pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
+            generator: Arc::clone(&generator),
+            context: context.clone(),
+        };
+
+        let (stop, end) = watch::channel(false);
+        let task = tokio::spawn(prepare(vec![patient]).await.remove(0).run(end));
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        stop.send(true).unwrap();
+        task.await.unwrap().unwrap();
+
+        let events = context.recorder.events_from(0);
+        let answers = events.iter().filter(|event| event.kind == Kind::Ok);
+        let functions = BTreeSet::from_iter(answers.map(|event| event.f.to_string()));
+        assert_eq!(Vec::from_iter(functions), answered, "{}: {why}", workload.name());
+        if !workload.properties().sends.is_empty() {
+            assert!(!lock(&generator).final_reads().is_empty(), "a late message must be read");
+        }
+    }
 }

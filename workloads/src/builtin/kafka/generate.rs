@@ -26,6 +26,12 @@ impl LogGenerator {
         let streams = WorkerStreams::new(settings.seed);
         Self { keys, streams, cursors: HashMap::new(), offsets: BTreeMap::new(), last_message: 0 }
     }
+
+    fn note_offset(&mut self, send: &Invocation, offset: &Value) {
+        let log = self.offsets.entry(send.key_text().to_owned()).or_default();
+        // A poll may have returned this offset before the send was acknowledged.
+        log.entry(offset.as_i64().unwrap_or(0)).or_insert(false);
+    }
 }
 
 impl Generator for LogGenerator {
@@ -59,11 +65,7 @@ impl Generator for LogGenerator {
         let Completion::Ok(answer) = completion else { return };
         let cursors = self.cursors.entry(caller.worker).or_default();
         match (invocation.f, answer) {
-            ("send", offset) => {
-                let log = self.offsets.entry(invocation.key_text().to_owned()).or_default();
-                // A poll may have returned this offset before the send was acknowledged.
-                log.entry(offset.as_i64().unwrap_or(0)).or_insert(false);
-            }
+            ("send", offset) => self.note_offset(invocation, offset),
             ("poll", Value::Object(logs)) => {
                 for (log, pairs) in logs {
                     for offset in
@@ -79,6 +81,12 @@ impl Generator for LogGenerator {
                 cursors.insert(log.to_owned(), committed[log].as_i64().unwrap_or(0).max(0));
             }
             _ => {}
+        }
+    }
+
+    fn complete_late(&mut self, send: &Invocation, completion: &Completion) {
+        if let Completion::Ok(offset) = completion {
+            self.note_offset(send, offset);
         }
     }
 

@@ -60,6 +60,7 @@ impl Workload for Kafka {
             has_sessions: true,
             without_result: &["commit_offsets"],
             subscriptions: &["poll", "list_committed_offsets"],
+            sends: &["send"],
             answers: AnswerSource::Fields("poll"),
             violations: &[LostElement, SwappedElements, DoubledElement],
             ..Properties::DEFAULT

@@ -38,6 +38,12 @@ impl Generator for BrokerGenerator {
         }
     }
 
+    fn complete_late(&mut self, enqueue: &Invocation, completion: &Completion) {
+        if matches!(completion, Completion::Ok(_)) {
+            self.used.insert(enqueue.key.clone());
+        }
+    }
+
     fn exclude(&mut self, f: &str) {
         self.mix.exclude(f);
     }

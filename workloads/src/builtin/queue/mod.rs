@@ -71,6 +71,7 @@ impl Workload for Queues {
             }),
             object: if is_ordered { Object::Queue } else { Object::UnorderedQueue },
             own_models: &broker::MODELS,
+            sends: &["enqueue"],
             answers: AnswerSource::Items("dequeue"),
             violations: match self {
                 Self::Ordered => &[LostItem, SwappedItems, RepeatedAnswer],
