@@ -19,4 +19,3 @@ pub(crate) mod revision;
 pub mod shards;
 pub mod stall;
 pub(crate) mod statement;
-pub mod waits;

@@ -31,6 +31,7 @@ mod replicas;
 mod service;
 mod shards;
 mod streak;
+mod waits;
 
 pub use functions::{Function, LEAST_EXPLAINED, NULL_IF_IDLE};
 pub use health::{Baseline, Progress};
@@ -40,6 +41,7 @@ pub use refusals::Refusals;
 pub use replicas::{Deficit, PROBE_START_DELAY};
 pub use shards::ShardDuty;
 pub use streak::{Access, Attempt, Streak, is_long_pause};
+pub use waits::{Timeout, WaitRecord};
 
 use super::event::Phase;
 use super::shards::ShardEvent;
@@ -50,7 +52,6 @@ use history::{Nanos, NodeId};
 use keys::KeyDuties;
 use redirect::DECLINED;
 use replicas::ReplicaDuties;
-use serde::{Deserialize, Serialize};
 use service::ServiceDuties;
 use shards::ShardDuties;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,16 +65,6 @@ const CLIENTS_PER_SILENCE: u32 = 5;
 const LIMITS_OF_REFUSALS: u32 = 2;
 /// The id under which the restart of a stuck cluster is active. It disturbs the cluster as a fault does.
 const CURE: u64 = u64::MAX;
-
-/// A line of `waits.jsonl`, after the header `{"waits":1}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "type", rename_all = "kebab-case")]
-pub enum WaitRecord {
-    /// The nodes waited for the machine.
-    Machine(Loss),
-    /// When the work ended, the next round of faults had been waiting for the cluster since this time.
-    Round { from: Nanos },
-}
 
 /// What a system must do after a fault.
 #[derive(Clone, Debug, Default)]

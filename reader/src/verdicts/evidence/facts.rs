@@ -4,8 +4,7 @@ use crate::verdicts::document::Overlap;
 use faults::{Capability, Cause, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
-use records::recovery::{LostTime, WaitRecord};
-use records::waits::Timeout;
+use records::recovery::{LostTime, Timeout, WaitRecord};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -184,7 +183,7 @@ impl<'a> Facts<'a> {
         let Some(waits) = self.waits else { return LostTime::estimated(self.observations) };
         let losses = waits.iter().filter_map(|wait| match wait {
             WaitRecord::Machine(loss) => Some(*loss),
-            WaitRecord::Round { .. } => None,
+            WaitRecord::Round { .. } | WaitRecord::Timeout(_) => None,
         });
         LostTime::measured(losses.collect())
     }

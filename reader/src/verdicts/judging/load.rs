@@ -19,9 +19,8 @@ use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::plan::built_in;
 use records::record::read_json;
-use records::recovery::WaitRecord;
+use records::recovery::{Timeout, WaitRecord};
 use records::values::exit::{Exit, Failure};
-use records::waits::{Timeout, WaitLine};
 use records::{LineFile, Observation, Observed, Record, Revision, RunFolder, Statement};
 use serde::de::DeserializeOwned;
 use std::fs::File;
@@ -209,8 +208,8 @@ impl CheckInput {
         self.observations =
             loaded.take_lines(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
 
-        let waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
-        (self.waits, self.timeouts) = split_waits(waits);
+        self.waits = lines(loaded, folder.waits(), "waits", Only(&[Crashes, Recovery, Coverage]));
+        self.timeouts = sorted_timeouts(self.waits.as_deref().unwrap_or_default());
         self.statements = lines(
             loaded,
             folder.assertions(),
@@ -398,17 +397,11 @@ fn lines<T: DeserializeOwned>(
     loaded.take_lines(path, dependents, record, Vec::len)
 }
 
-/// Separates the timeouts from the other lines of `waits.jsonl`, and sorts them by invocation.
-fn split_waits(lines: Option<Vec<WaitLine>>) -> (Option<Vec<WaitRecord>>, Vec<Timeout>) {
-    let Some(lines) = lines else { return (None, Vec::new()) };
-    let mut waits = Vec::new();
-    let mut timeouts = Vec::new();
-    for line in lines {
-        match line {
-            WaitLine::Wait(wait) => waits.push(wait),
-            WaitLine::Timeout(timeout) => timeouts.push(timeout),
-        }
-    }
+fn sorted_timeouts(waits: &[WaitRecord]) -> Vec<Timeout> {
+    let mut timeouts = Vec::from_iter(waits.iter().filter_map(|wait| match wait {
+        WaitRecord::Timeout(timeout) => Some(*timeout),
+        WaitRecord::Machine(_) | WaitRecord::Round { .. } => None,
+    }));
     timeouts.sort_by_key(|timeout| timeout.invoked);
-    (Some(waits), timeouts)
+    timeouts
 }

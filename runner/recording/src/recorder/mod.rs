@@ -41,9 +41,8 @@ use super::live_recovery::LiveRecovery;
 use crate::FaultPhase;
 use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
-use records::recovery::{Attempt, Input, Wait};
+use records::recovery::{Attempt, Input, Timeout, Wait, WaitRecord};
 use records::values::secrets::Secrets;
-use records::waits::Timeout;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -338,7 +337,7 @@ impl Recorder {
 
         let OpenOperation { process, f, invoked, .. } = *operation;
         if let Some(waits) = self.waits.get() {
-            waits.append(&Timeout { invoked, at, node });
+            waits.append(&WaitRecord::Timeout(Timeout { invoked, at, node }));
         }
 
         let mut state = self.lock();

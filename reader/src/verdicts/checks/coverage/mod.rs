@@ -189,7 +189,7 @@ pub(super) fn stalled_rounds(
         Some(waits) => {
             let from = waits.iter().find_map(|wait| match wait {
                 WaitRecord::Round { from } => Some(*from),
-                WaitRecord::Machine(_) => None,
+                WaitRecord::Machine(_) | WaitRecord::Timeout(_) => None,
             })?;
             (from, USUAL_WAIT)
         }

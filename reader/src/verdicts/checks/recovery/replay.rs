@@ -3,9 +3,8 @@
 use crate::verdicts::evidence::facts::{Facts, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};
-use records::recovery::{Attempt, Claim, Input, Recovery, error_of_declined};
+use records::recovery::{Attempt, Claim, Input, Recovery, Timeout, error_of_declined};
 use records::shards::ShardRecord;
-use records::waits::Timeout;
 use std::collections::BTreeMap;
 
 /// Returns the state machine after all events. Faults and observations come before operations of the same time.

@@ -35,7 +35,7 @@ use crate::{ClientNotes, ClientSettings, Finding, Route, patience};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
 use protocol::{LINE_LIMIT_BYTES, quoted};
-use records::waits::Timeout;
+use records::recovery::Timeout;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
