@@ -16,7 +16,7 @@ use records::values::exit_status::ExitStatus;
 use records::values::text::first_of;
 use records::{Crash, CrashKind, ExitCause, Observed, RecordedStatus};
 use regex::Regex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -59,6 +59,7 @@ const STORAGE_ERRORS: [&str; 14] = [
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let Exits {
         failures,
+        down_since: _,
         first_crashed,
         is_first_from_sanitizer,
         mut doubtful,
@@ -105,6 +106,8 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
 struct Exits {
     /// A failure for each exit that nothing explains.
     failures: Vec<Finding>,
+    /// The crash that took each node down, until the node is ready again.
+    down_since: BTreeMap<NodeId, Finding>,
     /// The node of the first unexplained exit.
     first_crashed: Option<NodeId>,
     is_first_from_sanitizer: bool,
@@ -127,6 +130,8 @@ impl Exits {
         for observation in facts.observations {
             if let Some(crash) = observation.crash() {
                 exits.add_crash(crash, facts);
+            } else if let Observed::Ready { node } = &observation.what {
+                exits.down_since.remove(node);
             }
 
             let Observed::Exit { node, status, cause, asks_restart, log } = &observation.what
@@ -185,10 +190,18 @@ impl Exits {
                 }
                 _ => None,
             };
-            let failure = match crash.kind {
+            let mut failure = match crash.kind {
                 CrashKind::NotReady => Finding::not_ready(),
                 _ => Finding::of_crash(crash.log, crash.signal(), code),
             };
+
+            // A node that replays its log meets the same error again, but through another caller.
+            if crash.kind != CrashKind::SurvivedPanic {
+                let first = self.down_since.entry(crash.node).or_insert_with(|| failure.clone());
+                if first.signature.has_origin_of(&failure.signature) {
+                    failure = first.clone();
+                }
+            }
             self.failures.push(Finding { headline: text, time: Some(crash.time), ..failure });
         }
     }
@@ -393,4 +406,42 @@ fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
     let wait =
         if is_claimed { lost.given_up(Nanos(0), time, limit) } else { Wait::until(time, limit) };
     lost.explains(wait, limit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Header, History, Order};
+    use records::Observation;
+
+    fn exit(function: &str, caller: &str) -> Observed {
+        let log = format!(
+            "TypeError: no steps\n    at {function} (/s/ledger.js:41:5)\n    at {caller} (/s/ledger.js:49:3)\n\nNode.js v22.1.0"
+        );
+        Observed::Exit {
+            node: NodeId(1),
+            status: RecordedStatus::Code(1),
+            cause: ExitCause::Unexplained,
+            asks_restart: false,
+            log: log.lines().map(str::to_owned).collect(),
+        }
+    }
+
+    #[test]
+    fn a_crash_that_recurs_in_its_restart_is_one_failure() {
+        let ready = Observed::Ready { node: NodeId(1) };
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        for (later, count, why) in [
+            (vec![exit("apply", "recover")], 1, "only the caller differs"),
+            (vec![exit("parse", "recover")], 2, "the restart fails in another function"),
+            (vec![ready, exit("apply", "compact")], 2, "the node was ready in between"),
+        ] {
+            let events = std::iter::once(exit("apply", "store")).chain(later).zip(1..);
+            let observations =
+                &Vec::from_iter(events.map(|(what, time)| Observation { time: Nanos(time), what }));
+            let check = crashes(&Facts { observations, nodes: 1, ..Facts::of(&history) });
+            let ids = BTreeSet::from_iter(check.findings.iter().map(Finding::id));
+            assert_eq!(ids.len(), count, "{why}");
+        }
+    }
 }

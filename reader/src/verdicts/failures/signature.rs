@@ -85,6 +85,13 @@ impl Signature {
         self.crash.as_deref()
     }
 
+    /// Returns whether both are crashes with the same error in the same function, whatever has called it.
+    pub(in crate::verdicts) fn has_origin_of(&self, other: &Self) -> bool {
+        let Some((own, others)) = self.crash().zip(other.crash()) else { return false };
+        let is_same_function = own.place.split(' ').next() == others.place.split(' ').next();
+        own.has_trace() && own.error == others.error && is_same_function
+    }
+
     /// Returns whether two signatures may be those of one failure. Two crashes with the same error or signal may be one, unless
     /// both have a trace.
     pub fn may_equal(&self, other: &Self) -> bool {
