@@ -98,7 +98,9 @@ fn headline(
         return format!("a sanitizer found a defect in {node}{after_upgrade}");
     }
     match kind {
-        CrashKind::SurvivedPanic => format!("{node} panicked{after_upgrade}"),
+        CrashKind::SurvivedPanic => {
+            format!("an uncaught error ended a thread of {node}{after_upgrade}")
+        }
         CrashKind::NotReady => format!("{node} did not become ready{after_outage}"),
         CrashKind::Loop(status) => {
             format!("{node} did not stay up{after_upgrade}: it ended again and again ({status})")

@@ -85,7 +85,7 @@ fn a_crash_shows_its_error_and_the_code_that_called_the_logger() {
 fn each_kind_of_crash_has_its_own_headline() {
     for (kind, cause, asks_restart, headline) in [
         ("exit", "unexplained", false, "n2 ended by itself (exit code 1)"),
-        ("survived-panic", "", false, "n2 panicked"),
+        ("survived-panic", "", false, "an uncaught error ended a thread of n2"),
         ("exit", "not-ready", false, "n2 did not become ready"),
         ("exit", "not-ready", true, "n2 did not stay up"),
     ] {
