@@ -174,7 +174,9 @@ fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
     let is_program = run.deployment.tested_system().profile().clients.is_program;
     let is_defined_by_user =
         [workloads::api::NAME, workloads::ExternalModel::NAME].contains(&run.workload.name());
-    if is_program && !is_defined_by_user && !has_stateless_clients(run.workload) {
+    // A transfer that is applied twice keeps the total, so its repeat would count as a test and show nothing.
+    let shows_repeats = has_stateless_clients(run.workload) && run.workload.check() != "balances";
+    if is_program && !is_defined_by_user && !shows_repeats {
         return run.workload.functions();
     }
     run.workload.properties().reads

@@ -2,7 +2,7 @@
 //!
 //! A deposed leader, for example, may confirm a write when it hears of its successor. So some workers are *patient*. An
 //! operation of theirs that times out moves to the background with its client, and the worker goes on as a new process.
-//! The answer enters the history like any other, and the generator leaves its key alone. The other workers hang up,
+//! The answer enters the history like any other, and a register with an open change is left alone. The other workers hang up,
 //! which provokes other bugs.
 //!
 //! A consumer must not wait in the background, because it may hold messages. A patient worker of a queue or a log

@@ -213,7 +213,9 @@ pub(crate) async fn prepare(workers: Vec<Worker>) -> Vec<ReadyWorker> {
     let mut workers: Vec<ReadyWorker> = workers.into_iter().map(open).collect();
     let end = Instant::now() + PREPARE_LIMIT;
     for worker in &mut workers {
-        let _ = tokio::time::timeout_at(end, worker.session.ready()).await;
+        for session in std::iter::once(&mut worker.session).chain(&mut worker.sender) {
+            let _ = tokio::time::timeout_at(end, session.ready()).await;
+        }
     }
     workers
 }
