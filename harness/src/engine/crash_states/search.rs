@@ -21,7 +21,8 @@ use super::full_limit;
 use super::kept::Restart;
 use super::past::{Expectation, Past};
 use super::trial::{Patience, ServerEnd, Trial, TrialSettings};
-use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
+use crate::engine::load::CONVERGENCE_TIME;
+use crate::engine::worker::SharedGenerator;
 use faults::disk::{StateCommand, StateReply};
 use faults::{Moment, MomentLog, Random};
 use history::{Nanos, NodeId};
@@ -365,7 +366,7 @@ impl<'a> Search<'a> {
         if !self.settings.asks_clients() {
             return Vec::new();
         }
-        let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+        let reads = generator.lock().final_reads();
         let workload = self.settings.workload;
         let is_timeless = workload.properties().object != Object::Other
             || workload.check() == "isolation"

@@ -14,8 +14,7 @@ mod panel;
 mod watch;
 
 use super::context::RunContext;
-use super::load::SharedGenerator;
-use super::worker::WorkerContext;
+use super::worker::{SharedGenerator, WorkerContext};
 use faults::Random;
 use history::{Event, Nanos, NodeId, Process};
 use panel::Panel;
@@ -26,12 +25,12 @@ use runner::deployment::Deployment;
 use runner::recording::recorder::{Journal, RecordError};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::time::{Instant, sleep, timeout};
 use watch::AnswerWatch;
-use workloads::{Generator, Invocation};
+use workloads::Invocation;
 
 /// The reads of all inquiries take one of so many parts of the time, so that they cost few faults. What one inquiry
 /// does not need is left to later ones, within the following bounds.
@@ -232,7 +231,7 @@ impl Inquirer {
 
         // Fewer keys come to rest for as long as the inquiries do not keep up.
         if has_read_all {
-            self.generator().note_inquiry();
+            self.generator.lock().note_inquiry();
         }
         Ok(())
     }
@@ -240,7 +239,9 @@ impl Inquirer {
     /// Returns the reads of an inquiry. The sorts of keys take turns, because the time may not suffice for all.
     fn due_reads(&self, leader: Option<NodeId>) -> Vec<Invocation> {
         let mut random = self.random.lock();
-        let Some(watch) = &self.watch else { return self.generator().sample_reads(random.draw()) };
+        let Some(watch) = &self.watch else {
+            return self.generator.lock().sample_reads(random.draw());
+        };
         let nodes = self.deployment.nodes().len();
         let mut watch = watch.lock();
         let changed = watch.changes.due(leader, nodes);
@@ -348,10 +349,6 @@ impl Inquirer {
         self.journal.record(Observed::Asked { from, is_final: has_every_key });
         Ok(())
     }
-
-    fn generator(&self) -> MutexGuard<'_, Box<dyn Generator>> {
-        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Takes the next event of the history, and retires its key if it is a wrong answer.
@@ -363,7 +360,7 @@ fn follow(
 ) {
     if event.process == Process::Nemesis {
         if event.value["phase"] == "start" {
-            generator.lock().unwrap_or_else(PoisonError::into_inner).note_fault();
+            generator.lock().note_fault();
         }
         return occasions.send_modify(|occasions| occasions.fault_events += 1);
     }
@@ -371,7 +368,7 @@ fn follow(
     if watch.add(event)
         && let Some(key) = &event.key
     {
-        generator.lock().unwrap_or_else(PoisonError::into_inner).retire(key);
+        generator.lock().retire(key);
         occasions.send_modify(|occasions| occasions.failed_keys = watch.failed.len());
     }
 }

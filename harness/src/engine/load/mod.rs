@@ -15,17 +15,18 @@ use super::monitors::standstill;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
 use super::worker::{
-    Inspector, Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects,
+    Inspector, Pace, SharedGenerator, Worker, WorkerContext, makes_single_attempts, roles, suspects,
 };
 use first_operations::first_operations;
+use parking_lot::Mutex;
 use records::event::{Event, WorkProgress};
 use records::values::exit::Failure;
 use runner::plans::Plan;
 use std::cell::Cell;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use workloads::{Generator, Settings, api};
+use workloads::{Settings, api};
 
 /// How long the final reads may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
@@ -39,7 +40,6 @@ pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 const LEAST_REST: Duration = Duration::from_secs(3);
 
 type PhaseFuture<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, Failure>> + 'a>>;
-pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
 
 /// What works on the system during a run. The methods are in the order of the phases.
 pub(super) trait Load {
@@ -242,8 +242,7 @@ impl Load for ClientLoad {
             // recovery limit.
             let may_lag = run.workload.properties().is_eventual && run.plan.has_client_program();
             if may_lag && let Some(generator) = self.generator.get() {
-                let mut reads =
-                    generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+                let mut reads = generator.lock().final_reads();
                 // Remove the mark "final", because these reads may still see old values.
                 reads.iter_mut().for_each(|read| read.value = serde_json::Value::Null);
                 let left = run.plan.recovery_limit.saturating_sub(time);
@@ -258,7 +257,7 @@ impl Load for ClientLoad {
     fn final_reads<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async move {
             let Some(generator) = self.generator.get() else { return Ok(()) };
-            let mut reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+            let mut reads = generator.lock().final_reads();
             let context = &run.worker_context;
             let live = run.deployment.serving(run.deployment.live());
 
@@ -337,7 +336,7 @@ impl Load for ClientLoad {
                 return Ok(());
             }
             tokio::time::sleep(run.workload.quiet()).await;
-            let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+            let reads = generator.lock().final_reads();
             let reads = inquirer.with_failed_keys(reads);
             let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =

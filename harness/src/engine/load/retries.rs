@@ -3,15 +3,14 @@
 //! The last calm period of the work is often shorter than the recovery limit. Only the generator knows arguments with
 //! which any function can succeed, so one client for each node draws further operations from it.
 
-use super::SharedGenerator;
 use super::final_reads::join_all;
-use crate::engine::worker::{Session, WorkerContext};
+use crate::engine::worker::{Session, SharedGenerator, WorkerContext};
 use history::NodeId;
 use records::recovery::{LEAST_EXPLAINED, is_refusal};
 use runner::plans::Plan;
 use runner::recording::recorder::RecordError;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use workloads::{Caller, Completion, MISMATCH};
@@ -55,7 +54,6 @@ async fn retry_through(
     worker: usize,
     patience: Duration,
 ) -> Result<(), RecordError> {
-    let generator = || generator.lock().unwrap_or_else(PoisonError::into_inner);
     let subscriptions = context.workload.properties().subscriptions;
     let mut session = Session::open(context.clone(), Some(node));
     let start = Instant::now();
@@ -73,9 +71,9 @@ async fn retry_through(
         // A generator may give subscriptions only to readers.
         let reads_only = suspects.iter().any(|f| subscriptions.contains(&f.as_str()));
         let caller = Caller { worker, reads_only };
-        let invocation = generator().next(&caller);
+        let invocation = generator.lock().next(&caller);
         let completion = session.perform(&invocation).await?;
-        generator().complete(&caller, &invocation, &completion);
+        generator.lock().complete(&caller, &invocation, &completion);
 
         let is_answered = match &completion {
             Completion::Ok(_) => true,

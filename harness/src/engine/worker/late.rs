@@ -13,11 +13,11 @@
 //! - At most [`MAX_OPEN`] operations are in the background. Any further one hangs up at its timeout.
 //! - The background is empty when the workers have ended, so the final reads overlap nothing.
 
+use super::SharedGenerator;
 use super::clients::Clients;
 use super::leader_search::has_stateless_clients;
 use super::reuse::HeldClient;
 use super::session::WorkerContext;
-use super::{SharedGenerator, lock};
 use history::{Nanos, NodeId};
 use records::recovery::RecoveryState;
 use runner::recording::recorder::{OpenOperation, RecordError};
@@ -99,7 +99,7 @@ impl Background {
         patience: Patience,
     ) -> Result<(), RecordError> {
         self.context.recorder.time_out(&mut operation, node);
-        lock(&self.generator).leave_open(&invocation);
+        self.generator.lock().leave_open(&invocation);
 
         let context = self.context.clone();
         let generator = Arc::clone(&self.generator);
@@ -115,7 +115,7 @@ impl Background {
                     call.await
                 }
             };
-            lock(&generator).complete_late(&invocation, &completion);
+            generator.lock().complete_late(&invocation, &completion);
             context.recorder.complete(operation, &completion, client.node().or(node)).map(drop)
         });
 

@@ -32,8 +32,9 @@ pub(crate) use role::{ClientRole, makes_single_attempts, roles};
 pub(crate) use session::{Session, WorkerContext};
 
 use late::{Background, LateAnswers};
+use parking_lot::Mutex;
 use runner::recording::recorder::RecordError;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -52,7 +53,7 @@ const LONGEST_PAUSE_AFTER_REDIRECT: Duration = Duration::from_millis(500);
 /// How long the work waits for its clients to become ready.
 const PREPARE_LIMIT: Duration = Duration::from_secs(60);
 
-type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
+pub(crate) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
 
 /// One client of the work phase.
 pub(crate) struct Worker {
@@ -127,9 +128,9 @@ impl Worker {
                 () = turn => {}
             }
 
-            self.generator().emphasize(self.pace.emphasis());
-            self.generator().scale_weights(self.pace.weight_factors());
-            let invocation = self.generator().next(&caller);
+            self.generator.lock().emphasize(self.pace.emphasis());
+            self.generator.lock().scale_weights(self.pace.weight_factors());
+            let invocation = self.generator.lock().next(&caller);
             let (session, background) = match &mut sender {
                 Some(sender) if sends.contains(&invocation.f) => (sender, background.as_mut()),
                 Some(_) => (&mut session, None),
@@ -137,7 +138,7 @@ impl Worker {
             };
             let performed = perform(session, &invocation, background);
             let completion = self.pace.under_load(performed).await?;
-            self.generator().complete(&caller, &invocation, &completion);
+            self.generator.lock().complete(&caller, &invocation, &completion);
 
             if leader_search::refusal(&completion).is_some() {
                 let rest = self.rest_after(session, &completion);
@@ -149,7 +150,7 @@ impl Worker {
         }
 
         // After the work, every function that has failed must be drawn again.
-        self.generator().scale_weights(WeightFactors::default());
+        self.generator.lock().scale_weights(WeightFactors::default());
         match background {
             Some(background) => background.drain().await,
             None => Ok(()),
@@ -163,10 +164,6 @@ impl Worker {
         }
         (self.pace.mean_gap() * TURNS_AFTER_REDIRECT).min(LONGEST_PAUSE_AFTER_REDIRECT)
     }
-
-    fn generator(&self) -> MutexGuard<'_, Box<dyn Generator>> {
-        lock(&self.generator)
-    }
 }
 
 /// Performs an operation. If it moves to the `background`, the result is a timeout, whatever is recorded later.
@@ -178,10 +175,6 @@ async fn perform(
     let Some(background) = background else { return session.perform(invocation).await };
     let completion = session.perform_patiently(invocation, background).await?;
     Ok(completion.unwrap_or_else(session::timed_out))
-}
-
-fn lock(generator: &SharedGenerator) -> MutexGuard<'_, Box<dyn Generator>> {
-    generator.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A worker whose client has been started.

@@ -82,20 +82,24 @@ fn context(clients: &Arc<FlakyClients>) -> WorkerContext {
     }
 }
 
+fn worker(number: usize, context: &WorkerContext) -> Worker {
+    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
+    Worker {
+        number,
+        role: ClientRole::Follow,
+        single_attempts: false,
+        pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
+        generator: Arc::new(Mutex::new(context.workload.generator(&settings).unwrap())),
+        context: context.clone(),
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_unknown_outcome_retires_the_process_and_its_client() {
     let clients = Arc::new(FlakyClients::default());
     let context = context(&clients);
-    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
-    let workload = workloads::by_name("kv").unwrap();
-    let worker = Worker {
-        number: 0,
-        role: ClientRole::Pinned(NodeId(3)),
-        single_attempts: true,
-        pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
-        generator: Arc::new(Mutex::new(workload.generator(&settings).unwrap())),
-        context: context.clone(),
-    };
+    let role = ClientRole::Pinned(NodeId(3));
+    let worker = Worker { role, single_attempts: true, ..worker(0, &context) };
 
     let (stop, end) = watch::channel(false);
     let task = tokio::spawn(worker.run(end));
@@ -424,16 +428,7 @@ async fn a_failing_client_is_replaced_before_the_recovery_limit() {
 async fn the_clients_of_all_workers_start_together_before_the_work() {
     let (_, context) = heavy(false);
     let start = Instant::now();
-    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
-    let worker = |number| Worker {
-        number,
-        role: ClientRole::Follow,
-        single_attempts: false,
-        pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
-        generator: Arc::new(Mutex::new(context.workload.generator(&settings).unwrap())),
-        context: context.clone(),
-    };
-    let mut workers = prepare((0..3).map(worker).collect()).await;
+    let mut workers = prepare((0..3).map(|number| worker(number, &context)).collect()).await;
     assert_eq!(
         (start.elapsed(), context.recorder.len()),
         (START, 0),
@@ -455,9 +450,7 @@ async fn the_background_is_bounded_and_empty_after_the_work() {
     let recorder = &context.recorder;
     let late = LateAnswers::new(&context).unwrap();
     let (stop, end) = watch::channel(false);
-    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
-    let generator = Arc::new(Mutex::new(context.workload.generator(&settings).unwrap()));
-    let mut background = Background::new(&late, &context, generator, end);
+    let mut background = Background::new(&late, &context, worker(1, &context).generator, end);
     // `Flaky` ignores its deadline, so the session times out after 2.5 s. This one does so sooner.
     let hasty = WorkerContext { deadline: Duration::ZERO, ..context.clone() };
     let mut session = Session::open(hasty, None);
@@ -526,16 +519,8 @@ async fn only_a_client_that_holds_nothing_waits_for_a_late_answer() {
     ] {
         let context =
             WorkerContext { workload, clients: Arc::new(Tardy), ..context(&Arc::default()) };
-        let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
-        let generator = Arc::new(Mutex::new(workload.generator(&settings).unwrap()));
-        let patient = Worker {
-            number: 1,
-            role: ClientRole::Pinned(NodeId(1)),
-            single_attempts: true,
-            pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
-            generator: Arc::clone(&generator),
-            context: context.clone(),
-        };
+        let patient = worker(1, &context);
+        let generator = Arc::clone(&patient.generator);
 
         let (stop, end) = watch::channel(false);
         let task = tokio::spawn(prepare(vec![patient]).await.remove(0).run(end));
@@ -548,7 +533,7 @@ async fn only_a_client_that_holds_nothing_waits_for_a_late_answer() {
         let functions = BTreeSet::from_iter(answers.map(|event| event.f.to_string()));
         assert_eq!(Vec::from_iter(functions), answered, "{}: {why}", workload.name());
         if !workload.properties().sends.is_empty() {
-            assert!(!lock(&generator).final_reads().is_empty(), "a late message must be read");
+            assert!(!generator.lock().final_reads().is_empty(), "a late message must be read");
         }
     }
 }
