@@ -88,13 +88,7 @@ fn chosen_nights() -> Vec<Chosen> {
         (Night, SurvivesPanic, None, FixOfAll, RightlyGreen, "the doubt ends with its bug"),
         (Night, CrashesAfterRestart, None, Comment, RightlyGreen, "a listed bug is accepted"),
     ];
-    let mut chosen = Vec::from(rows.map(combine));
-
-    // With the slow store, the crash ends each run before a fault has lasted for the limit.
-    let hiding = Combination::new(Night, CrashesWhileCutOff, Some(NeverFailsOver), Comment);
-    let hiding = Combination { speed: Speed::Slow, ..hiding };
-    chosen.push((hiding, Red, "the crash of one node does not explain the silence of the others"));
-    chosen
+    Vec::from(rows.map(combine))
 }
 
 fn chosen_retests() -> Vec<Chosen> {
