@@ -416,7 +416,8 @@ mod tests {
 
     fn exit(function: &str, caller: &str) -> Observed {
         let log = format!(
-            "TypeError: no steps\n    at {function} (/s/ledger.js:41:5)\n    at {caller} (/s/ledger.js:49:3)\n\nNode.js v22.1.0"
+            "/s/ledger.js:41\n  execute(steps);\n  ^\n\nTypeError: no steps\n    at {function} (/s/ledger.js:41:5)\n    \
+            at {caller} (/s/ledger.js:49:3)\n\nNode.js v22.1.0"
         );
         Observed::Exit {
             node: NodeId(1),
