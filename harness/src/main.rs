@@ -12,9 +12,9 @@ fn main() -> std::process::ExitCode {
     #[cfg(target_os = "linux")]
     reader::output::terminal::program::register("");
     #[cfg(target_os = "linux")]
-    return harness::main(reader::manual!()).into();
+    return harness::main(reader::manual!("..")).into();
     #[cfg(not(target_os = "linux"))]
-    reader::commands::main(reader::manual!()).into()
+    reader::commands::main(reader::manual!("..")).into()
 }
 
 /// Makes glibc ignore `/etc/nsswitch.conf`. For any service but `files` and `dns`, a static program would load a library

@@ -11,7 +11,7 @@ pub use faults::netns::NamespaceHandle;
 pub use faults::{Budget, Capability};
 pub use history::NodeId;
 pub use records::values::exit::Failure;
-pub use runner::systems::{
+pub use systems::{
     Addressing, ClientObservers, ClientSettings, Installation, NodeAddresses, NodeCommand,
     NodeSpec, NodeStatus, Probe, Profile, Recovery, Role, Route, Setting, Side, System,
 };

@@ -8,22 +8,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const CRATES: [&str; 13] = [
-    "history",
+    "checker/history",
     "checker",
     "workloads",
     "faults",
     "cluster",
-    "records",
-    "runner/recording",
-    "runner/systems",
-    "runner/drivers",
-    "runner/deployment",
-    "runner",
-    "reader",
+    "harness/records",
+    "harness/recording",
+    "harness/systems",
+    "harness/clients",
+    "harness/deploy",
+    "harness/plans",
+    "harness/reader",
     "harness",
 ];
 /// The sources of the crates that make up the program.
-const PROGRAM: &str = "records/src runner reader/src harness/src";
+const PROGRAM: &str = "harness/records harness/recording harness/systems harness/clients harness/deploy \
+    harness/plans harness/reader harness/src";
 const IO: [&str; 7] =
     ["std::fs", "std::net", "std::process", "tokio", "File::", "stdout()", "stderr()"];
 const CLOCK: [&str; 5] = ["Instant::now", "SystemTime", "clock_gettime", "thread_rng", "getrandom"];
@@ -90,7 +91,7 @@ fn forbid(folders: &str, words: &[&str], except: &[&str], why: &str) {
 
 #[test]
 fn history_and_checker_do_no_io_and_read_no_clock() {
-    for folder in ["history/src", "checker/src"] {
+    for folder in ["checker/history/src", "checker/src"] {
         let why = "history and checker work on values they are handed; the caller opens and times";
         forbid(folder, &IO, &[], why);
         // `check_within` is such a caller.
@@ -126,11 +127,11 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
         PROGRAM,
         &["cluster::"],
-        &["runner/drivers/src/reference", "harness/src/store/node"],
-        "the harness knows its cluster as bytes on a socket; go through runner::systems",
+        &["harness/clients/src/reference", "harness/src/store/node"],
+        "the harness knows its cluster as bytes on a socket; go through `systems`",
     );
 
-    for folder in ["history", "checker", "workloads", "faults"] {
+    for folder in ["checker/history", "checker", "workloads", "faults"] {
         let path = root().join(folder).join("Cargo.toml");
         let manifest = fs::read_to_string(path).expect("a crate has a manifest");
         for name in ["cluster", "harness"] {
@@ -170,7 +171,7 @@ fn only_terminal_prints() {
             "stdout().write",
             "stderr().write",
         ],
-        &["reader/src/output/terminal/output.rs", "runner/deployment/build.rs"],
+        &["harness/reader/src/output/terminal/output.rs", "harness/deploy/build.rs"],
         "only terminal prints; send an event or return an error",
     );
 }
@@ -182,7 +183,7 @@ fn only_records_names_the_files_of_a_run_folder() {
     forbid(
         PROGRAM,
         &files,
-        &["records/src"],
+        &["harness/records/src"],
         "only records builds paths of a run folder; ask RunFolder",
     );
 }
@@ -190,13 +191,13 @@ fn only_records_names_the_files_of_a_run_folder() {
 /// The code that opens a file for writing by itself, grouped by why it adds no secret to the records.
 const OWN_WRITERS: &[&str] = &[
     // It masks what it writes.
-    "records/src/folder/writing.rs",
-    "records/src/folder/json_lines.rs",
-    "records/src/files/limits.rs",
-    "runner/deployment/src/containers/hooks.rs",
-    "runner/deployment/src/launcher/side_logs/",
-    "runner/deployment/src/supervisor/child.rs",
-    "runner/recording/src/ring.rs",
+    "harness/records/src/folder/writing.rs",
+    "harness/records/src/folder/json_lines.rs",
+    "harness/records/src/files/limits.rs",
+    "harness/deploy/src/containers/hooks.rs",
+    "harness/deploy/src/launcher/side_logs/",
+    "harness/deploy/src/supervisor/child.rs",
+    "harness/recording/src/ring.rs",
     "harness/src/batch/trials.rs",
     "harness/src/engine/monitors/client_notes.rs",
     "harness/src/engine/phases/opening.rs",
@@ -204,33 +205,33 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/engine/promises/collector.rs",
     "harness/src/exact/emulator.rs",
     // It copies or converts masked records.
-    "records/src/folder/line_file.rs",
-    "records/src/files/messages/ring.rs",
-    "runner/recording/src/logs/stamper.rs",
-    "reader/src/commands/report.rs",
-    "reader/src/verdicts/judging/certificate.rs",
-    "reader/src/verdicts/judging/crash_states.rs",
-    "reader/src/verdicts/judging/mod.rs",
+    "harness/records/src/folder/line_file.rs",
+    "harness/records/src/files/messages/ring.rs",
+    "harness/recording/src/logs/stamper.rs",
+    "harness/reader/src/commands/report.rs",
+    "harness/reader/src/verdicts/judging/certificate.rs",
+    "harness/reader/src/verdicts/judging/crash_states.rs",
+    "harness/reader/src/verdicts/judging/mod.rs",
     "harness/src/exact/archive.rs",
     "harness/src/nights/journal.rs",
     "harness/src/nights/merge.rs",
     // It writes an input of a run, with the arguments hidden.
-    "runner/deployment/src/containers/images.rs",
-    "runner/deployment/src/containers/setup.rs",
-    "runner/src/plans/replay/secrets.rs",
+    "harness/deploy/src/containers/images.rs",
+    "harness/deploy/src/containers/setup.rs",
+    "harness/plans/src/replay/secrets.rs",
     "harness/src/exact/record.rs",
     "harness/src/shrinking/execution.rs",
     "harness/src/shrinking/publish.rs",
     // It writes the nodes' own files or packets, which are not masked and not uploaded.
-    "runner/deployment/src/assertions/mod.rs",
-    "runner/deployment/src/containers/instrumented.rs",
-    "runner/deployment/src/hosts/archive.rs",
-    "runner/deployment/src/hosts/fleet.rs",
-    "runner/deployment/src/launcher/files.rs",
-    "runner/deployment/src/starting/sandbox.rs",
-    "runner/deployment/src/traffic/packets.rs",
-    "runner/drivers/src/postgres/node/",
-    "runner/drivers/src/reference/backup.rs",
+    "harness/deploy/src/assertions/mod.rs",
+    "harness/deploy/src/containers/instrumented.rs",
+    "harness/deploy/src/hosts/archive.rs",
+    "harness/deploy/src/hosts/fleet.rs",
+    "harness/deploy/src/launcher/files.rs",
+    "harness/deploy/src/starting/sandbox.rs",
+    "harness/deploy/src/traffic/packets.rs",
+    "harness/clients/src/postgres/node/",
+    "harness/clients/src/reference/backup.rs",
     // It writes outside of run folders.
     "harness/src/args/reference.rs",
     "harness/src/exact/channel.rs",
@@ -250,7 +251,12 @@ fn files_are_written_through_the_mask() {
 #[test]
 fn records_starts_no_process() {
     let words = ["process::Command", "Command::new", "ExternalModel::load"];
-    forbid("records/src", &words, &[], "records is plain data; runner and reader start processes");
+    forbid(
+        "harness/records/src",
+        &words,
+        &[],
+        "records is plain data; other crates start processes",
+    );
 }
 
 #[test]
@@ -268,7 +274,7 @@ fn classes_of_faults_are_named_by_constants() {
     ];
     let literals = classes.map(|class| format!("\"{class}\""));
     forbid(
-        "faults/src reader/src/verdicts runner/src harness/src/engine harness/src/shrinking",
+        "faults/src harness/reader/src/verdicts harness/plans/src harness/src/engine harness/src/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
         &["faults/src/class_name.rs"],
         "use `faults::class_name`",
@@ -277,7 +283,9 @@ fn classes_of_faults_are_named_by_constants() {
 
 #[test]
 fn libraries_never_exit() {
-    for folder in ["history/src", "checker/src", "workloads/src", "faults/src", "cluster/src"] {
+    for folder in
+        ["checker/history/src", "checker/src", "workloads/src", "faults/src", "cluster/src"]
+    {
         forbid(folder, &["process::exit"], &[], "a library returns an error; main maps it");
     }
 }
@@ -287,7 +295,7 @@ fn only_the_recorder_stamps_time() {
     forbid(
         PROGRAM,
         &["CLOCK_MONOTONIC"],
-        &["runner/recording/src"],
+        &["harness/recording/src"],
         "the recorder's clock is the only one that a history knows",
     );
 }
@@ -303,7 +311,7 @@ fn every_module_opens_with_an_essay() {
 
 #[test]
 fn files_stay_readable() {
-    for folder in CRATES.into_iter().chain(["benchmarks"]) {
+    for folder in ["checker", "cluster", "faults", "harness", "workloads"] {
         for (path, text) in sources(folder) {
             // Blank lines and comments make a file easier to read, so they are free.
             let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
@@ -326,9 +334,8 @@ fn no_catch_all_modules() {
 }
 
 /// The parts of the crates of the program. Each may use only those before it, so they form no circle.
-const PARTS: [(&str, &[&str]); 3] = [
-    ("runner", &["systems", "plans"]),
-    ("reader", &["verdicts", "output", "commands"]),
+const PARTS: [(&str, &[&str]); 2] = [
+    ("harness/reader", &["verdicts", "output", "commands"]),
     (
         "harness",
         &[
@@ -373,26 +380,18 @@ fn the_parts_of_the_program_depend_in_one_direction() {
 
 #[test]
 fn neither_wing_depends_on_the_other() {
-    let running = [
-        "runner",
-        "recording",
-        "systems",
-        "drivers",
-        "deployment",
-        "cluster",
-        "tokio",
-        "mechanisms",
-    ];
+    let running =
+        ["plans", "recording", "systems", "clients", "deploy", "cluster", "tokio", "mechanisms"];
 
     // Each row is a crate, and the words that its manifest must not contain.
     for (name, absent) in [
-        ("records", &[&running[..], &["reader"]].concat()[..]),
-        ("reader", &running),
-        ("runner/recording", &["reader", "cluster"]),
-        ("runner/systems", &["reader", "cluster"]),
-        ("runner", &["reader"]),
-        ("runner/drivers", &["reader", "deployment"]),
-        ("runner/deployment", &["reader", "drivers", "cluster"]),
+        ("harness/records", &[&running[..], &["reader"]].concat()[..]),
+        ("harness/reader", &running),
+        ("harness/recording", &["reader", "cluster"]),
+        ("harness/systems", &["reader", "cluster"]),
+        ("harness/plans", &["reader"]),
+        ("harness/clients", &["reader", "deploy"]),
+        ("harness/deploy", &["reader", "clients", "cluster"]),
     ] {
         let manifest =
             fs::read_to_string(root().join(name).join("Cargo.toml")).expect("a manifest");
@@ -407,18 +406,17 @@ fn neither_wing_depends_on_the_other() {
 fn shared_code_names_no_system() {
     let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
     let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "lib.rs"]
-        .map(|own| format!("runner/drivers/src/{own}"));
+        .map(|own| format!("harness/clients/src/{own}"));
     // Commands and the parts that serve a particular system may name systems.
     let others = [
-        "records/src/plan/built_in",
-        "reader/src/commands",
+        "harness/records/src/plan/built_in",
+        "harness/reader/src/commands",
         "harness/src/args",
         "harness/src/commands",
         "harness/src/exact/image/needs.rs",
         "harness/src/scaffold",
         "harness/src/store",
         "harness/src/lib.rs",
-        "runner/src/systems/mod.rs",
     ];
 
     let except = [&own.each_ref().map(String::as_str)[..], &others].concat();

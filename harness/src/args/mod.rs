@@ -1,6 +1,6 @@
 //! The command line: commands, flags and their help texts.
 //!
-//! Arguments are handled in two steps. This module parses them one by one, and [`runner::plans`] decides what they mean
+//! Arguments are handled in two steps. This module parses them one by one, and [`plans`] decides what they mean
 //! together. Every invalid argument becomes a [`Failure`](records::values::exit::Failure) with one sentence, often a hint, and
 //! exit code 254.
 //!
@@ -22,11 +22,11 @@ pub(crate) use reader::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportAr
 
 use crate::exact;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use deploy::containers::Removal;
+use plans::{Request, check_range};
 use reader::commands::latest::LATEST;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use runner::deployment::containers::Removal;
-use runner::plans::{Request, check_range};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -108,20 +108,20 @@ pub(crate) enum Command {
     Backup(crate::store::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
-    Maelstrom(runner::systems::maelstrom::bridge::Args),
+    Maelstrom(clients::maelstrom::bridge::Args),
     /// Run one PostgreSQL server; started by a deployment
     #[command(hide = true)]
     #[cfg(feature = "postgres")]
-    Postgres(runner::systems::postgres::node::Args),
+    Postgres(clients::postgres::node::Args),
     /// Own the processes of one run; started by `run` itself
     #[command(hide = true, name = "guardian")]
-    Supervisor(runner::deployment::supervisor::Args),
+    Supervisor(deploy::supervisor::Args),
     /// Be the first process of an emulated machine; started by its kernel
     #[command(hide = true)]
     Guest,
     /// Be the disks under the nodes of one run; started by its supervisor
     #[command(hide = true)]
-    Disk(runner::deployment::disk_server::Args),
+    Disk(deploy::disk_server::Args),
     /// Run the nodes of one run on this host; started by `run` itself, through `ssh`
     #[command(hide = true)]
     Agent {

@@ -3,10 +3,10 @@
 //! With it, `retest` notices that nothing has changed, and finds the copy of the old code in the cache.
 
 use crate::exact::{CodeCopy, TestedFiles};
+use plans::Plan;
 use reader::verdicts::VerdictDocument;
 use records::record::read_json;
 use records::{RunFolder, write_json};
-use runner::plans::Plan;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 

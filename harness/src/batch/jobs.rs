@@ -1,10 +1,10 @@
 //! How many runs a series, a night, `shrink` or `retest` executes at a time.
 
 use super::throttle::Throttle;
+use plans::Plan;
 use reader::output::terminal::{Terminal, announce, status::count};
 use reader::verdicts::judging;
-use runner::plans::Plan;
-use runner::recording::stall::{Stalls, WaitMeter};
+use recording::stall::{Stalls, WaitMeter};
 use std::time::Instant;
 
 /// The most runs on any machine. Neither `shrink` nor `retest` has a use for more.

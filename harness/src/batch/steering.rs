@@ -3,10 +3,10 @@
 //! Every second run leaves out the classes that the failures so far, and the listed ones, most likely need. That is only
 //! a guess, so at least half of the classes always stay.
 
+use plans::{Plan, Request};
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;
 use records::RunFolder;
-use runner::plans::{Plan, Request};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

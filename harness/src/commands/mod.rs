@@ -22,13 +22,13 @@ use crate::exact;
 use crate::scaffold;
 #[cfg(feature = "reference")]
 use crate::store::{client, node};
+use clients::maelstrom;
+use deploy::{disk_server, hosts, supervisor, traffic};
+use plans::load_model;
 use reader::commands::help::Manual;
 use reader::commands::{check, guarded, logs, report};
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
-use runner::deployment::{disk_server, hosts, supervisor, traffic};
-use runner::plans::load_model;
-use runner::systems::maelstrom;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 
@@ -92,13 +92,11 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
         Command::Backup(args) => client::backup::files::execute(args),
         Command::Maelstrom(args) => maelstrom::bridge::execute(&args),
         #[cfg(feature = "postgres")]
-        Command::Postgres(args) => runner::systems::postgres::node::execute(&args),
+        Command::Postgres(args) => clients::postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Guest => exact::guest::execute(),
         Command::Disk(args) => disk_server::execute(args),
-        Command::Agent { folder, ended } => {
-            hosts::agent::execute(&folder, ended, runner::systems::load)
-        }
+        Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended, clients::load),
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)
             .map(|()| Exit::Valid)
             .map_err(Failure::environment),

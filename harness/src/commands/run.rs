@@ -6,13 +6,13 @@ use crate::exact;
 use crate::nights::series;
 use crate::runs::{first_plan, run_series, run_single};
 use crate::scaffold;
+use deploy::supervisor::open_files;
+use plans::Plan;
 use reader::commands::latest;
 use reader::output::report::markup::is_document;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, check_latest, moments};
-use runner::deployment::supervisor::open_files;
-use runner::plans::Plan;
 use std::path::Path;
 
 /// Executes the runs that `args` describes and prints their results.
@@ -87,7 +87,7 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
         let hint = "`harness help platforms` says what the packet network needs";
         return Err(refuse(&format!("the nodes share this machine's network: {why}")).hint(hint));
     }
-    if plan.system().profile().nodes.addressing == runner::systems::Addressing::Pairs {
+    if plan.system().profile().nodes.addressing == systems::Addressing::Pairs {
         let why = format!(
             "the nodes of `{}` talk through proxies, which carry no single packets",
             plan.system

@@ -6,11 +6,11 @@
 use super::{Options, RunResult};
 use crate::migrate;
 use faults::disk::Confined;
+use plans::{Plan, Request};
 use reader::verdicts::judging;
 use records::plan::PlanRecord;
 use records::values::exit::{Exit, Failure};
 use records::{Observed, RunFolder};
-use runner::plans::{Plan, Request};
 
 /// The rates that are tried in turn.
 const LOWER_RATES: [u32; 3] = [100, 20, 5];

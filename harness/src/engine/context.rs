@@ -12,20 +12,20 @@ use super::signals::Signals;
 use super::{Host, Options};
 use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::worker::WorkerContext;
+use deploy::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use faults::message::calls::CallWatch;
 use history::{Header, NodeId};
+use plans::Plan;
+use recording::calls::CallLog;
+use recording::logs::Stamper;
+use recording::recorder::{Journal, RevisionLog};
 use records::ExitCause;
 use records::event::{Event, Phase, Sink};
 use records::values::exit::Failure;
 use records::{Observed, RunFolder};
-use runner::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
-use runner::plans::Plan;
-use runner::recording::calls::CallLog;
-use runner::recording::logs::Stamper;
-use runner::recording::recorder::{Journal, RevisionLog};
-use runner::systems::Companion;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Companion;
 use workloads::Workload;
 
 /// How often to update the live line.

@@ -3,11 +3,11 @@
 
 use super::context::RunContext;
 use super::observer::Observer;
+use deploy::Deployment;
 use history::NodeId;
 use records::Role;
 use records::event::Event;
 use records::live::{Completions, LiveCluster, LiveNode, NodeCondition};
-use runner::deployment::Deployment;
 use std::collections::BTreeSet;
 
 /// Reports the `progress` of the work, with the state of the cluster.

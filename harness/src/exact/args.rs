@@ -1,16 +1,16 @@
 //! The flags of an exact run, and what a replay takes from the run that it repeats.
 
 use super::record::{Options, Original, Record};
+use plans::Request;
 use reader::output::report::Inputs;
 use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::duration;
 use records::values::exit::Failure;
-use runner::plans::Request;
-use runner::systems::compose::starts_containers;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::compose::starts_containers;
 
 /// How long before a crash or an assertion a replay stops. The harness learns of these only afterwards.
 const OBSERVATION_DELAY: Duration = Duration::from_millis(50);

@@ -12,8 +12,8 @@
 use super::record::{Setup, Stop};
 use memmap2::{MmapMut, MmapOptions, MmapRaw};
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use plans::Plan;
 use records::values::exit::{Exit, Failure};
-use runner::plans::Plan;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

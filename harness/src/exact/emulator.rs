@@ -6,13 +6,12 @@ use super::screen::Screen;
 use crate::engine::Signals;
 use nix::sys::{prctl, signal::Signal};
 use nix::unistd::{getpid, getppid};
+use plans::Plan;
 use records::RunFolder;
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::secrets::Secrets;
 use records::values::seed::Seed;
-use runner::plans::Plan;
-use runner::systems::call;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::os::fd::AsRawFd;
@@ -20,6 +19,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use systems::call;
 
 const PROGRAM: &str = "qemu-system-x86_64";
 /// The firmware that runs before the kernel.

@@ -3,12 +3,12 @@
 use super::channel::memory_file;
 use super::record::digest;
 use records::values::exit::Failure;
-use runner::systems::call;
 use std::fs;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use systems::call;
 
 /// The modules for disks, for the packet network, and for the nodes' own folders. None depends on another.
 const MODULES: [&str; 4] =

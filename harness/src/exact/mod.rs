@@ -34,6 +34,7 @@ pub(crate) use screen::Screen;
 use crate::engine::{RunResult, Signals};
 use channel::{Channel, GuestOutcome, Job};
 use emulator::Emulator;
+use plans::Plan;
 use reader::output::report;
 use reader::output::terminal;
 use reader::output::terminal::style::Style;
@@ -42,7 +43,6 @@ use record::{Record, Replay};
 use records::values::exit::{Exit, Failure};
 use records::values::text::{self, shell_path};
 use records::{RunFolder, write_json};
-use runner::plans::Plan;
 
 /// Checks that this machine has what an exact run needs, before the run has a folder.
 pub(crate) fn check_tools(args: &Args) -> Result<(), Failure> {

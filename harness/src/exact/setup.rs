@@ -8,10 +8,10 @@ use super::image::needs::Needs;
 use super::kernel::Kernel;
 use super::record::{self, Digests, Record, Replay, Setup, digest};
 use super::screen::Screen;
+use plans::Plan;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use records::values::text::and_more;
-use runner::plans::Plan;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 

@@ -2,6 +2,7 @@
 
 use crate::args::RunArgs;
 use crate::exact;
+use plans::{Plan, Subject};
 use reader::output::terminal;
 use reader::output::terminal::progress::{Progress, busy};
 use reader::verdicts::judging::{self, read_plan};
@@ -11,9 +12,8 @@ use records::values::exit::Failure;
 use records::values::secrets::masked;
 use records::values::seed::Seed;
 use records::{RunFolder, moments};
-use runner::plans::{Plan, Subject};
-use runner::systems::compose::starts_containers;
 use std::path::Path;
+use systems::compose::starts_containers;
 
 /// Returns the plan of the only run, or of the first run of a series.
 pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {

@@ -5,11 +5,11 @@ use faults::disk::Confined;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
-use runner::systems::compose::{self, Outline};
 use std::fs::Permissions;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use systems::compose::{self, Outline};
 
 /// A file's name and content.
 type File = (&'static str, &'static str);
@@ -201,11 +201,8 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let client = args.client.client();
     // A built-in protocol has no client files.
     let is_program = !client.files.is_empty();
-    let mut outline = args
-        .from
-        .as_deref()
-        .map(|file| compose::outline(file, runner::systems::catalog()))
-        .transpose()?;
+    let mut outline =
+        args.from.as_deref().map(|file| compose::outline(file, clients::catalog())).transpose()?;
 
     // A protocol that the user names replaces the client of a system that the harness recognises.
     if !is_program && let Some(outline) = &mut outline {

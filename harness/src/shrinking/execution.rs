@@ -7,6 +7,7 @@ use crate::args::ShrinkArgs;
 use crate::batch::{Jobs, RunOrder, drive, trials};
 use crate::engine::Signals;
 use faults::disk::Confined;
+use plans::Subject;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{Finding, Reach};
 use reader::verdicts::trials::{RunRow, SoughtFailure, TrialOutcome};
@@ -14,7 +15,6 @@ use reader::verdicts::{Verdict, VerdictDocument, explanation, judging};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
-use runner::plans::Subject;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 

@@ -32,6 +32,7 @@ use crate::batch::{Jobs, choose_failure, failed_code};
 use candidate::Candidate;
 use execution::{Ending, RealTrials};
 use faults::Receipt;
+use plans::Plan;
 use publish::FailedRun;
 use reader::output::terminal::announce;
 use reader::verdicts::failures::{Finding, Gravity};
@@ -39,7 +40,6 @@ use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use records::{Observation, RunFolder};
-use runner::plans::Plan;
 
 /// How many of the likeliest schedules are first tried in a coarse form.
 const LIKELIEST_STARTS: usize = 4;

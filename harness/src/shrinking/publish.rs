@@ -5,6 +5,7 @@ use super::execution::{Ending, tidy};
 use super::search::{FaultlessRuns, Shrunk};
 use super::steps::{side_effects, steps};
 use super::trial::{CONTROL_RUNS, Trial};
+use plans::Plan;
 use reader::output::report::{self, markdown::escape};
 use reader::output::terminal::{self, status::count, style::Style};
 use reader::verdicts::VerdictDocument;
@@ -14,7 +15,6 @@ use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
 use records::{RunFolder, point_latest, write_text, write_unmasked};
-use runner::plans::Plan;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The settings that the seed of a failed run chose, and the values that control runs get instead.
 
 use super::trial::CONTROL_RUNS;
-use runner::plans::Plan;
+use plans::Plan;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct DrawnSetting {

@@ -94,7 +94,7 @@ pub(crate) struct Args {
 pub(crate) fn execute(args: Args) -> Result<Exit, Failure> {
     // Restore the default panic hook, because the harness searches the node's log for the standard panic message.
     drop(std::panic::take_hook());
-    runner::systems::reference::messages::record();
+    clients::reference::messages::record();
     let options = options(&args);
     match cluster::node::run_with(config(args)?, options) {
         Ok(()) => Ok(Exit::Valid),
@@ -165,9 +165,9 @@ fn parse_bug(name: &str) -> Result<Bugs, String> {
 mod tests {
     use super::*;
     use clap::Parser;
+    use clients::reference::Reference;
     use history::NodeId;
-    use runner::systems::reference::Reference;
-    use runner::systems::{NodeSettings, NodeSpec, System};
+    use systems::{NodeSettings, NodeSpec, System};
 
     #[derive(Parser)]
     enum Command {

@@ -10,6 +10,7 @@
 //! Two things still use the real clock. The time limit of a search can turn a verdict into unknown, but never into
 //! anything else. The progress on stderr is not part of the result.
 
+use clients::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
 use history::History;
 use reader::output::terminal::progress::{Progress, busy};
 use reader::verdicts::failures::Finding;
@@ -20,7 +21,6 @@ use reader::verdicts::{
 use records::event::Event;
 use records::values::exit::Failure;
 use records::values::text::thousands;
-use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

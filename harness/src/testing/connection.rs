@@ -10,13 +10,13 @@ use super::client::{Answer, Job, Serve};
 use crate::engine::NewClient;
 use history::NodeId;
 use parking_lot::Mutex;
-use runner::systems::described::Request;
-use runner::systems::{ClientNotes, ClientSettings, Finding, Route, patience};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use systems::described::Request;
+use systems::{ClientNotes, ClientSettings, Finding, Route, patience};
 use tokio::sync::{mpsc, oneshot};
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,

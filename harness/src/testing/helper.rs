@@ -4,9 +4,9 @@
 //! `main` belongs to the test harness of Rust, which knows no such commands. The function here therefore runs before
 //! `main` in every program that links this crate. It returns at once unless `argv[0]` marks a helper.
 
+use deploy::supervisor::EMBEDDED_NAME;
 use nix::sys::signal::{SigHandler, Signal, signal};
 use reader::commands::help::Manual;
-use runner::deployment::supervisor::EMBEDDED_NAME;
 
 // SAFETY: the C runtime calls each entry of this section as a C function before `main`, and a C function may ignore its
 // arguments. The entry of the standard library that saves `argv` has a higher priority, so it runs earlier.

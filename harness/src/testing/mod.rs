@@ -31,9 +31,9 @@ pub mod workloads;
 
 pub use client::{Answer, AsyncClient, Client, Error, Result};
 pub use outcome::Outcome;
+pub use plans::Request;
 pub use reader::verdicts::Verdict;
 pub use records::values::seed::Seed;
-pub use runner::plans::Request;
 pub use serde_json::{Value, json};
 pub use workloads::{Invocation, Workload};
 
@@ -41,14 +41,14 @@ use crate::engine;
 use crate::engine::attempts::{self, Attempt};
 use client::Serve;
 use connection::Connections;
+use plans::{Plan, Subject};
 use records::RunFolder;
 use records::values::exit::Failure;
-use runner::plans::{Plan, Subject};
-use runner::systems::described::ClientKind;
-use runner::systems::{self, SharedSystem, System};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::described::ClientKind;
+use systems::{SharedSystem, System};
 
 /// The settings of a run. Each method has the meaning and the default of the flag of `harness run` with its name.
 ///
@@ -279,7 +279,7 @@ impl Test {
         if subject.system.is_some() {
             return Ok(());
         }
-        let system = systems::load(&request.selection(), ClientKind::Rust)?;
+        let system = clients::load(&request.selection(), ClientKind::Rust)?;
         if !systems::is_file(&request.system) {
             request.system = users_name(&*system);
         }

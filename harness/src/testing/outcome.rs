@@ -2,13 +2,13 @@
 
 use crate::engine::RunResult;
 use faults::disk::Confined;
+use plans::Plan;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::summary;
 use reader::verdicts::{Verdict, VerdictDocument, judging};
 use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use runner::plans::Plan;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::{fmt, fs};

@@ -2,21 +2,21 @@
 
 use crate::folder::Folder;
 use crate::wait::{PATIENCE, comes_true};
+use clients::reference::Reference;
+use deploy::supervisor::{ExitStatus, Supervisor, evidence};
+use deploy::traffic::Proxies;
+use deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
 use faults::message::MessageRule;
 use faults::{Link, ProcessState};
 use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::values::exit::{Exit, Failure};
-use runner::deployment::supervisor::{ExitStatus, Supervisor, evidence};
-use runner::deployment::traffic::Proxies;
-use runner::deployment::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
-use runner::systems::reference::Reference;
-use runner::systems::{ClientObservers, ClientSettings, NodeStatus, Role, Route, SharedSystem};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::{ClientObservers, ClientSettings, NodeStatus, Role, Route, SharedSystem};
 use workloads::{ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
 
 const DEADLINE: Duration = Duration::from_secs(2);

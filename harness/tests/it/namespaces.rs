@@ -5,17 +5,13 @@ use crate::deployment::{Cluster, eventually, paths, read, settings, start, write
 use crate::folder::Folder;
 use crate::skip::{has_namespaces, has_root, say};
 use crate::wait::{PATIENCE, comes_true};
+use clients::reference::Reference;
+use deploy::Settings;
+use deploy::supervisor::evidence;
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use runner::deployment::Settings;
-use runner::deployment::supervisor::evidence;
-use runner::systems::reference::Reference;
-use runner::systems::{
-    Addressing, ClientObservers, ClientSettings, NodeCommand, NodeSpec, Probe, Profile, Route,
-    SharedSystem, System,
-};
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -25,6 +21,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::{
+    Addressing, ClientObservers, ClientSettings, NodeCommand, NodeSpec, Probe, Profile, Route,
+    SharedSystem, System,
+};
 use workloads::{KvAnswer, KvClient};
 
 const PEERS: u16 = 2380;

@@ -2,12 +2,12 @@
 
 use crate::check::{history, read_after_two_writes};
 use crate::command::{Left, Place};
+use plans::Plan;
+use plans::Request;
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::error_document;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use runner::plans::Plan;
-use runner::plans::Request;
 
 pub(crate) const RUN: &str = "results/20261120-152419-register-7";
 

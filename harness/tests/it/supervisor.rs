@@ -2,13 +2,11 @@
 
 use crate::folder::Folder;
 use crate::wait::{PATIENCE, comes_true};
+use deploy::supervisor::{ExitStatus, NodeSignal, Spawn, Supervisor, SupervisorError, evidence};
 use faults::CpuShare;
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use runner::deployment::supervisor::{
-    ExitStatus, NodeSignal, Spawn, Supervisor, SupervisorError, evidence,
-};
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;

@@ -10,7 +10,6 @@ use reader::output::terminal::{self, listing, status};
 use reader::verdicts::judging::read_verdict;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, list_runs};
-use runner::systems;
 use std::io::IsTerminal;
 use std::path::Path;
 
@@ -64,13 +63,13 @@ pub(super) fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, Strin
         }
         ListTopic::Systems => {
             let own = named("FILE.toml", "yours, described in a file: `harness help system-file`");
-            systems::all()
+            clients::all()
                 .iter()
                 .map(|system| named(system.name(), &system.profile().about))
                 .chain([own])
                 .collect()
         }
-        ListTopic::Bugs => systems::all()
+        ListTopic::Bugs => clients::all()
             .iter()
             .flat_map(|system| &system.profile().bugs)
             .map(|bug| named(bug.name, bug.about))

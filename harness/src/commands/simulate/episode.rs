@@ -1,11 +1,11 @@
 //! The output of `harness simulate`: the usual summary. The proof of a failure is the smallest sequence of actions that
 //! fails, and the steps that break the promise.
 
+use clients::reference::simulate::ShrunkEpisode;
 use reader::output::exhibits;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::summary;
 use reader::verdicts::{Verdict, VerdictDocument};
-use runner::systems::reference::simulate::ShrunkEpisode;
 
 /// A longer story is followed by its headline again.
 const SCREEN_LINES: usize = 20;

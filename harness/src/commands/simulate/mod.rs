@@ -4,11 +4,11 @@ pub(super) mod episode;
 
 use crate::args::SimulateArgs;
 use crate::store;
+use clients::reference::simulate::{Layers, Simulation};
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, summary};
 use reader::verdicts::{Seconds, VerdictDocument};
 use records::values::exit::{Exit, Failure};
-use runner::systems::reference::simulate::{Layers, Simulation};
 
 /// Runs the simulation, judges it and prints the result.
 ///

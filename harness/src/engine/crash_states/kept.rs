@@ -7,19 +7,19 @@ use super::trial::{Patience, Trial, TrialSettings};
 use super::{Cancellation, FAILURE_LIMIT, full_limit, trial_settings};
 use crate::engine::EndReason;
 use crate::engine::context::RunContext;
+use deploy::Sandbox;
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use records::crash_states::{CrashState, StateFolder, TrialResult};
 use records::record::read_json;
 use records::values::exit::Failure;
 use records::{RunFolder, write_json};
-use runner::deployment::Sandbox;
-use runner::systems::NodeSpec;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
+use systems::NodeSpec;
 
 /// A larger state is only replayed. A sandbox would not copy it either.
 const SEARCH_LIMIT_BYTES: u64 = 256 << 20;

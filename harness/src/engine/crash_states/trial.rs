@@ -8,17 +8,16 @@
 
 use super::past::Expectation;
 use crate::engine::NewClient;
+use deploy::launcher::ExitStatus;
+use deploy::{Sandbox, SandboxServer};
 use history::{Event, Header, History, Kind, NodeId, Order, Process};
+use plans::Plan;
 use reader::verdicts::judging::crash_states::judge_answers;
+use recording::recorder::Recorder;
 use records::crash_states::{StateFailure, StateFailureKind, TrialResult};
 use records::fatal_error;
 use records::logs::exit_kind::ExitKind;
 use records::logs::{LogFile, dead_threads};
-use runner::deployment::launcher::ExitStatus;
-use runner::deployment::{Sandbox, SandboxServer};
-use runner::plans::Plan;
-use runner::recording::recorder::Recorder;
-use runner::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
 use serde_json::Value;
 use std::cell::Cell;
 use std::io;
@@ -26,6 +25,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use systems::{ClientObservers, ClientSettings, NodeSpec, Route};
 use tokio::runtime::Handle;
 use workloads::{Completion, Invocation, KvClient, Object, Workload};
 

@@ -15,14 +15,14 @@ mod watch;
 
 use super::context::RunContext;
 use super::worker::{SharedGenerator, WorkerContext};
+use deploy::Deployment;
 use faults::Random;
 use history::{Event, Nanos, NodeId, Process};
 use panel::Panel;
 use parking_lot::Mutex;
+use recording::recorder::{Journal, RecordError};
 use records::Observed;
 use records::recovery::RecoveryState;
-use runner::deployment::Deployment;
-use runner::recording::recorder::{Journal, RecordError};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

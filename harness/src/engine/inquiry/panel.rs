@@ -2,7 +2,7 @@
 
 use crate::engine::worker::{Session, WorkerContext};
 use history::NodeId;
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
 use workloads::{Completion, Invocation};

@@ -2,9 +2,9 @@
 
 use crate::engine::context::RunContext;
 use records::values::exit::Failure;
-use runner::systems::Connector;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::Connector;
 use tokio::time::{Instant, sleep};
 
 /// The pause before a diagnosis, and before the one that confirms it.

@@ -8,7 +8,7 @@
 
 use crate::engine::worker::{Session, WorkerContext};
 use history::NodeId;
-use runner::recording::recorder::{RecordError, Recorder};
+use recording::recorder::{RecordError, Recorder};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

@@ -10,9 +10,9 @@ use crate::engine::worker::Session;
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
-use runner::systems::SetUp;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use systems::SetUp;
 use tokio::time::Instant;
 use workloads::{Completion, Invocation};
 

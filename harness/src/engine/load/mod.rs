@@ -19,9 +19,9 @@ use super::worker::{
 };
 use first_operations::first_operations;
 use parking_lot::Mutex;
+use plans::Plan;
 use records::event::{Event, WorkProgress};
 use records::values::exit::Failure;
-use runner::plans::Plan;
 use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};

@@ -6,9 +6,9 @@
 use super::final_reads::join_all;
 use crate::engine::worker::{Session, SharedGenerator, WorkerContext};
 use history::NodeId;
+use plans::Plan;
+use recording::recorder::RecordError;
 use records::recovery::{LEAST_EXPLAINED, is_refusal};
-use runner::plans::Plan;
-use runner::recording::recorder::RecordError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

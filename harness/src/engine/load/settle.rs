@@ -10,8 +10,8 @@
 
 use crate::engine::worker::{Session, WorkerContext};
 use history::NodeId;
+use recording::recorder::RecordError;
 use records::recovery::error_of_declined;
-use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

@@ -13,11 +13,11 @@
 
 use crate::engine::EndReason;
 use crate::engine::signals::first_failure;
+use deploy::{DeployError, Deployment};
+use recording::recorder::Journal;
 use records::Observed;
 use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
-use runner::deployment::{DeployError, Deployment};
-use runner::recording::recorder::Journal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

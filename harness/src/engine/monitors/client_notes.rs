@@ -8,14 +8,14 @@
 
 use crate::engine::signals::first_failure;
 use parking_lot::Mutex;
+use recording::recorder::Journal;
 use records::values::exit::Failure;
 use records::values::secrets::MaskedWriter;
-use runner::recording::recorder::Journal;
-use runner::systems::{ClientNotes, Finding, RepeatSchedule};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use systems::{ClientNotes, Finding, RepeatSchedule};
 use tokio::sync::watch;
 
 /// The maximum number of findings to record. One further line notes that there were more.
@@ -230,8 +230,8 @@ impl ClientNotes for RunNotes {
 mod tests {
     use super::*;
     use history::{Header, NodeId};
+    use recording::recorder::Recorder;
     use records::values::exit::Exit;
-    use runner::recording::recorder::Recorder;
     use std::path::Path;
 
     fn notes(folder: &Path, clients: usize) -> RunNotes {

@@ -5,11 +5,11 @@
 
 use crate::engine::context::RunContext;
 use crate::engine::nemesis::SLOW_POLL;
+use deploy::Deployment;
 use history::NodeId;
+use recording::recorder::Recorder;
 use records::Observed;
 use records::recovery::RecoveryState;
-use runner::deployment::Deployment;
-use runner::recording::recorder::Recorder;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -8,12 +8,12 @@
 
 use crate::engine::observer::ClusterView;
 use checker::Limits;
+use deploy::{Deployment, PanicSearch};
 use history::Header;
 use parking_lot::Mutex;
 use reader::verdicts::{self, RaftRules, Verdict};
+use recording::recorder::{Recorder, RevisionLog};
 use records::calls::CallRecord;
-use runner::deployment::{Deployment, PanicSearch};
-use runner::recording::recorder::{Recorder, RevisionLog};
 use std::sync::Arc;
 use std::time::Duration;
 use workloads::{DecodeError, OnlineJudge, Workload};

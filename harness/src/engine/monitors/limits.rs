@@ -1,12 +1,12 @@
 //! Writes down each limit of the harness as soon as the run touches it, so that a killed run keeps it.
 
 use super::memory::MemoryWatch;
+use deploy::Deployment;
 use parking_lot::Mutex;
 use records::RunFolder;
 use records::disks::{self, DiskNote};
 use records::limits::LimitNote;
 use records::values::exit::Failure;
-use runner::deployment::Deployment;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,11 +4,11 @@
 //! whose parent may then exit with any status, or go on. So a node counts as hit if, just after the counter has risen,
 //! it exits without an explanation or one of its processes is killed.
 
+use deploy::{Deployment, KillWatch};
 use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
-use runner::deployment::{Deployment, KillWatch};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

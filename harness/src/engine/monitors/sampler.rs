@@ -3,16 +3,16 @@
 //! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
 //! one. The memory and the descriptors of the nodes are sampled along the way.
 
+use deploy::Deployment;
 use history::Nanos;
 use parking_lot::Mutex;
+use recording::recorder::Journal;
+use recording::resources::ResourceMeter;
+use recording::stall::{StallMonitor, WaitMeter};
 use records::Observed;
 use records::growth::Growth;
 use records::recovery::{Loss, Wait, WaitRecord};
 use records::values::exit::Failure;
-use runner::deployment::Deployment;
-use runner::recording::recorder::Journal;
-use runner::recording::resources::ResourceMeter;
-use runner::recording::stall::{StallMonitor, WaitMeter};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,7 +162,7 @@ pub(in crate::engine) fn note_starvation(sampler: Option<&Sampler>, failure: Fai
 mod tests {
     use super::*;
     use history::Header;
-    use runner::recording::recorder::Recorder;
+    use recording::recorder::Recorder;
     use serde_json::Value;
 
     #[tokio::test(start_paused = true)]

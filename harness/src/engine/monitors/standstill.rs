@@ -6,8 +6,8 @@
 use crate::engine::context::RunContext;
 use crate::engine::nemesis::Activity;
 use history::Nanos;
+use plans::Plan;
 use records::recovery::time_between;
-use runner::plans::Plan;
 use std::time::Duration;
 
 /// The least time of [`grace`].

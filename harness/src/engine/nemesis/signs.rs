@@ -2,7 +2,7 @@
 
 use crate::engine::worker::ClientRole;
 use history::{Nanos, NodeId};
-use runner::recording::recorder::Service;
+use recording::recorder::Service;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

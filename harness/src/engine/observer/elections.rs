@@ -4,8 +4,8 @@
 //! counts, which must have been stored before the node began to lead.
 
 use history::NodeId;
-use runner::systems::{NodeStatus, Role};
 use std::collections::BTreeMap;
+use systems::{NodeStatus, Role};
 
 const REMEMBERED_TERMS: usize = 64;
 

@@ -1,6 +1,7 @@
 //! Records the threads that an uncaught error has ended, as panics that their process survived.
 
 use crate::engine::context::RunContext;
+use deploy::NodeExit;
 use faults::{Receipt, class_name, registry};
 use history::{Nanos, NodeId};
 use reader::verdicts::failures::Finding;
@@ -9,7 +10,6 @@ use records::event::Phase;
 use records::logs::{LogFile, dead_threads};
 use records::recovery::time_between;
 use records::{ExitCause, Observed, fatal_error};
-use runner::deployment::NodeExit;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -8,11 +8,11 @@
 use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
 use crate::engine::nemesis::{Activity, SLOW_POLL};
+use plans::Plan;
 use reader::verdicts::judging::shortfall;
 use reader::verdicts::{Doubt, Turn};
 use records::event::Event;
 use records::values::duration::text;
-use runner::plans::Plan;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;

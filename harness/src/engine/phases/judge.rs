@@ -2,6 +2,8 @@
 
 use crate::engine::context::{PROGRESS_INTERVAL, RunContext, showing};
 use crate::engine::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
+use deploy::PanicSearch;
+use deploy::launcher::FileKind;
 use reader::output::exchanges;
 use reader::output::exhibits::{self, Sources};
 use reader::output::report;
@@ -10,11 +12,9 @@ use reader::output::terminal::status::history_size;
 use reader::verdicts::explanation::scene;
 use reader::verdicts::judging::{self, CheckInput, CheckOptions};
 use reader::verdicts::{Verdict, VerdictDocument, injection::injections};
+use recording::ring;
 use records::event::{Event, Phase};
 use records::values::exit::{Exit, Failure};
-use runner::deployment::PanicSearch;
-use runner::deployment::launcher::FileKind;
-use runner::recording::ring;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -85,7 +85,7 @@ fn outcome(
 async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failure> {
     run.enter(Phase::Check);
     let counts = run.worker_context.recorder.counts();
-    let operations = counts.values().map(runner::recording::recorder::Count::total).sum();
+    let operations = counts.values().map(recording::recorder::Count::total).sum();
     let keys = run.worker_context.recorder.keys();
     run.emit(Event::Checking { operations, keys });
     tracing::debug!(operations, keys, "judging the history");

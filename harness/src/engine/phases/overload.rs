@@ -9,9 +9,9 @@
 use crate::engine::attempts;
 use crate::engine::context::{RunContext, showing};
 use crate::engine::worker::Pace;
+use recording::recorder::Count;
 use records::Observed;
 use records::event::Event;
-use runner::recording::recorder::Count;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

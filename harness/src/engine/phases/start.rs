@@ -14,22 +14,19 @@ use crate::engine::signals::Signals;
 use crate::engine::waiting::show_wait;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::engine::{Host, NewClient, Options, crash_states, load, promises};
+use deploy::launcher::OnWait;
+use deploy::{Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
 use faults::Capability;
 use history::{Header, NodeId};
+use plans::Plan;
+use recording::calls::CallLog;
+use recording::logs::Stamper;
+use recording::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
 use records::event::{Event, Phase, Sink};
 use records::recovery::Claim;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use records::{Observed, RunFolder, start_file, write_json_unmasked};
-use runner::deployment::launcher::OnWait;
-use runner::deployment::{Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
-use runner::plans::Plan;
-use runner::recording::calls::CallLog;
-use runner::recording::logs::Stamper;
-use runner::recording::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
-use runner::systems::{
-    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
-};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -37,6 +34,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use systems::{
+    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
+};
 use tokio::time::Instant;
 use workloads::{KvClient, Workload};
 
@@ -442,7 +442,7 @@ struct SystemClients {
     /// All nodes if each process must stay with one node; otherwise empty.
     session_nodes: Vec<NodeId>,
     may_miss_leader: bool,
-    claims: runner::systems::FaultProfile,
+    claims: systems::FaultProfile,
     attempt: Duration,
     /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
     leases: bool,
@@ -487,7 +487,7 @@ mod tests {
     /// wrong links.
     #[test]
     fn nodes_get_a_link_to_each_replacement_in_rounds_too() {
-        let mut request = runner::plans::Request::default();
+        let mut request = plans::Request::default();
         request.faults = Some("all".to_owned());
         let plan = Plan::resolve(&request, Seed(1)).unwrap();
         let results = tempfile::tempdir().unwrap();

@@ -2,18 +2,18 @@
 //! bugs.
 
 use crate::engine::context::RunContext;
+use deploy::launcher::FileKind;
+use deploy::traffic::outside_advice;
+use deploy::{NodeExit, Panic, ProtocolReport};
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
+use recording::network;
+use recording::ring;
 use records::fatal_error::is_rust_panic;
 use records::logs::LogReader;
 use records::values::exit::Failure;
 use records::values::text::without_colours;
 use records::{ExitCause, Observed, write_text};
-use runner::deployment::launcher::FileKind;
-use runner::deployment::traffic::outside_advice;
-use runner::deployment::{NodeExit, Panic, ProtocolReport};
-use runner::recording::network;
-use runner::recording::ring;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -15,12 +15,12 @@ use crate::engine::promises::Drivers;
 use crate::engine::worker::{
     ReadyWorker, WorkerContext, canvass, handover, has_stateless_clients, prepare, renewals,
 };
+use deploy::{RealEnvironment, RunObserver};
 use faults::{Nemesis, PlayedSchedule};
+use recording::recorder::RecordError;
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
 use records::values::exit::Failure;
-use runner::deployment::{RealEnvironment, RunObserver};
-use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

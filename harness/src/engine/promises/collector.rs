@@ -4,14 +4,14 @@
 
 use super::quiet::QuietPeriods;
 use super::sdk::{self, Line};
+use deploy::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
 use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
+use recording::logs::{FileWatch, WatchThread};
+use recording::recorder::{JsonLines, Recorder};
 use records::values::text::label;
 use records::{Assertion, AssertionKind, Stated, Statement};
-use runner::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
-use runner::recording::logs::{FileWatch, WatchThread};
-use runner::recording::recorder::{JsonLines, Recorder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

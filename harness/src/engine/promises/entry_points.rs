@@ -4,11 +4,11 @@
 //! evaluated an assertion. That a database or a proxy runs beside the nodes is no sign of work.
 
 use super::collector::{AssertionCollector, Source};
+use deploy::Deployment;
+use deploy::launcher::{EntryPoint, ExitStatus};
 use history::Nanos;
+use recording::recorder::Recorder;
 use records::{Ending, ProgramRole, ProgramRun, Stated};
-use runner::deployment::Deployment;
-use runner::deployment::launcher::{EntryPoint, ExitStatus};
-use runner::recording::recorder::Recorder;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

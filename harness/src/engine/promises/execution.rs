@@ -1,15 +1,15 @@
 //! Runs one of the user's programs once, on the clients' host or in a service, and records how it ended.
 
 use super::collector::{AssertionCollector, Source};
+use deploy::launcher::{ClientsHost, Location};
 use parking_lot::Mutex;
+use recording::recorder::Recorder;
 use records::{Ending, ProgramRole, ProgramRun, Stated};
-use runner::deployment::launcher::{ClientsHost, Location};
-use runner::recording::recorder::Recorder;
-use runner::systems::{ClientNotes, CommandOutput, NodeCommand};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use systems::{ClientNotes, CommandOutput, NodeCommand};
 
 /// One of the user's programs.
 #[derive(Clone)]

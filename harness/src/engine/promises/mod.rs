@@ -28,20 +28,20 @@ pub(super) use execution::Program;
 use super::context::{RunContext, showing};
 use super::waiting::{show_wait, wait};
 use collector::Source;
+use deploy::Settings;
+use deploy::assertions;
+use deploy::launcher::{ClientsHost, EntryPoint};
 use entry_points::EntryPoints;
 use execution::Runner;
+use recording::recorder::Recorder;
 use records::values::exit::Failure;
 use records::values::text::label;
 use records::{Ending, ProgramRole, ResultsError, RunFolder, Stated};
-use runner::deployment::Settings;
-use runner::deployment::assertions;
-use runner::deployment::launcher::{ClientsHost, EntryPoint};
-use runner::recording::recorder::Recorder;
-use runner::systems::compose::TEMPLATES;
-use runner::systems::{Lifecycle, OwnCommand, OwnPrograms, PROGRAMS};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::compose::TEMPLATES;
+use systems::{Lifecycle, OwnCommand, OwnPrograms, PROGRAMS};
 use tokio::time::Instant;
 
 /// How long a check may take, unless the recovery limit is longer.

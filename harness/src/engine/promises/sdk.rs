@@ -1,8 +1,8 @@
 //! Parses the JSON lines that the Antithesis SDKs write to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
+use deploy::assertions::GAP_KEY;
 use records::values::secrets::Secrets;
 use records::{Assertion, AssertionKind};
-use runner::deployment::assertions::GAP_KEY;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;

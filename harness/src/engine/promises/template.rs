@@ -4,15 +4,15 @@
 //! the other drivers, and one last check.
 
 use super::execution::Program;
+use deploy::launcher::Location;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use records::ProgramRole;
-use runner::deployment::launcher::Location;
-use runner::systems::compose::TEMPLATES;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use systems::compose::TEMPLATES;
 
 const PREFIXES: [(&str, ProgramRole); 7] = [
     ("first_", ProgramRole::First),

@@ -20,14 +20,14 @@ pub(super) use breaks::Breaks;
 use crate::engine::observer::{ClusterView, Nodes};
 use history::NodeId;
 use parking_lot::Mutex;
+use recording::recorder::{Journal, Recorder};
 use records::Observed;
 use records::recovery::{PROBE_START_DELAY, RecoveryState};
-use runner::recording::recorder::{Journal, Recorder};
-use runner::systems::{Probe, ReplicaState};
 use samples::{Epoch, Sample, Samples};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{Probe, ReplicaState};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -335,9 +335,9 @@ fn first_differing_keys(contents: &[&BTreeMap<String, String>]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use runner::systems::NodeStatus;
     use std::net::SocketAddr;
     use std::sync::atomic::{AtomicU64, Ordering};
+    use systems::NodeStatus;
     use workloads::BoxFuture;
 
     /// Three fake nodes, each with its node number as its port. n3 applies one entry per request, up to index 5, and

@@ -21,7 +21,7 @@ use super::monitors::fail_fast;
 use super::{EARLY_AUDIT_LIMIT, unless_interrupted};
 use crate::engine::worker::{Clients, WorkerContext, suspects, with_reuse};
 use history::{Header, NodeId};
-use runner::recording::recorder::Recorder;
+use recording::recorder::Recorder;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,10 +2,10 @@
 
 use super::simulation::{Reply, SimulatedRun, Simulation};
 use history::NodeId;
+use plans::{ClientCounts, Plan};
 use reader::verdicts::Verdict;
 use records::event::Event;
 use records::values::exit::Exit;
-use runner::plans::{ClientCounts, Plan};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::{KvAnswer, KvOperation};

@@ -2,9 +2,9 @@
 
 use super::simulation::{Reply, Simulation};
 use faults::Entry;
+use plans::schedule_text;
 use records::moments;
 use records::values::exit::Exit;
-use runner::plans::schedule_text;
 use serde_json::json;
 use std::time::Duration;
 use workloads::KvOperation;

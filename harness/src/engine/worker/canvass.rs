@@ -5,7 +5,7 @@
 
 use super::{Session, WorkerContext};
 use history::NodeId;
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::watch;

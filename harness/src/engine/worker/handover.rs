@@ -8,7 +8,7 @@
 use super::session::{Session, WorkerContext};
 use crate::engine::observer::Leader;
 use history::NodeId;
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use serde_json::Value;
 use tokio::sync::watch;
 use workloads::{Completion, Invocation};

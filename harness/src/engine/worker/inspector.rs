@@ -6,8 +6,8 @@
 use super::{ClientRole, Pace, Session, WorkerContext};
 use history::{Header, Nanos, NodeId};
 use parking_lot::Mutex;
-use runner::plans::Plan;
-use runner::recording::recorder::RecordError;
+use plans::Plan;
+use recording::recorder::RecordError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -8,8 +8,8 @@
 //! too few misses, so its own routing is tested.
 
 use history::NodeId;
+use recording::recorder::{Recorder, Service};
 use records::recovery::{UNKNOWN_REDIRECT, is_redirect, is_refusal};
-use runner::recording::recorder::{Recorder, Service};
 use workloads::{Completion, Object, Workload};
 
 /// After how many misses under one leader a client is pinned to that leader.

@@ -33,7 +33,7 @@ pub(crate) use session::{Session, WorkerContext};
 
 use late::{Background, LateAnswers};
 use parking_lot::Mutex;
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -6,11 +6,11 @@
 //! while a fault makes some clients wait for their deadlines. Arrivals that no worker was free to take are dropped and
 //! do not cause a burst later.
 
+use clients::ballast::BallastSupply;
 use faults::{LoadChange, LoadMix};
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
-use runner::systems::ballast::BallastSupply;
 use std::time::Duration;
 use tokio::sync::{Notify, RwLock, RwLockWriteGuard};
 use tokio::time::Instant;

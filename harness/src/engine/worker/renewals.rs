@@ -5,7 +5,7 @@
 //! edge.
 
 use super::session::{Session, WorkerContext};
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::watch;

@@ -6,10 +6,10 @@
 use super::clients::Clients;
 use history::NodeId;
 use parking_lot::Mutex;
-use runner::systems::patience;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use systems::patience;
 use workloads::KvClient;
 
 /// The maximum number of idle clients that are pinned to the same node, or to none.

@@ -8,7 +8,7 @@
 //! the bug: the session would deduplicate the write and report success.
 
 use history::NodeId;
-use runner::plans::{ClientCounts, Plan};
+use plans::{ClientCounts, Plan};
 use std::time::Duration;
 
 /// Which node a client asks during the whole run, and whether it only reads.

@@ -12,12 +12,12 @@ use super::leader_search::{LeaderSearch, has_stateless_clients};
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
+use recording::recorder::{OpenOperation, RecordError, Recorder};
 use records::recovery::{Timeout, UNKNOWN_REDIRECT, is_redirect, is_refusal, time_between};
-use runner::recording::recorder::{OpenOperation, RecordError, Recorder};
-use runner::systems::patience::{self, Patience};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use systems::patience::{self, Patience};
 use workloads::{Completion, Invocation, KvClient, Workload};
 
 /// How long the harness waits for a client past its deadline.

@@ -4,7 +4,7 @@
 //! lost.
 
 use super::{Session, WorkerContext};
-use runner::recording::recorder::RecordError;
+use recording::recorder::RecordError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;

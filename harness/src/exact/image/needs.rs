@@ -6,15 +6,15 @@
 
 use super::python::Python;
 use super::{CALL_LIMIT, Image};
+use plans::Plan;
 use records::values::exit::Failure;
 use records::values::settings_file::read_settings;
-use runner::plans::Plan;
-use runner::systems::{call, is_file};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
+use systems::{call, is_file};
 
 /// The variables that say where programs and libraries are.
 const SEARCH_PATHS: [&str; 7] =

@@ -1,11 +1,11 @@
 //! The files of Python: the interpreter, its standard library, and the packages that scripts import.
 
 use super::{CALL_LIMIT, FILE_TIME, Image};
-use runner::systems::call;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use systems::call;
 
 const QUESTION: &str = "import sys, os; print(sys.executable, sys.prefix, os.path.dirname(os.__file__), *sys.path, sep='\\n')";
 /// The large parts of the standard library that no server uses, and the folders of other packages.

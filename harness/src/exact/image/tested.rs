@@ -3,11 +3,11 @@
 use super::Entry;
 use super::needs::Needs;
 use crate::exact::record::digest;
+use plans::Plan;
 use records::values::secrets::Secrets;
-use runner::plans::Plan;
-use runner::systems::OWN_PROGRAM;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use systems::OWN_PROGRAM;
 
 /// The programs, scripts, libraries and images of some plans.
 pub(crate) struct TestedFiles {

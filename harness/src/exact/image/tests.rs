@@ -2,8 +2,8 @@
 
 use super::needs::Needs;
 use super::*;
+use plans::{Plan, Request};
 use records::values::seed::Seed;
-use runner::plans::{Plan, Request};
 use std::fs::File;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::time::{Duration, SystemTime};

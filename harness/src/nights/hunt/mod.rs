@@ -16,7 +16,6 @@ use reader::output::terminal;
 use reader::verdicts::Verdict;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
-use runner::systems;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -81,7 +80,7 @@ fn rows(journal: &NightJournal) -> Vec<HuntRow<'_>> {
 /// Returns a night with a command for each chosen bug. The same commands without a bug come first, as controls.
 pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
     let mut bugs: Vec<_> =
-        systems::all().iter().flat_map(|system| system.profile().bugs.clone()).collect();
+        clients::all().iter().flat_map(|system| system.profile().bugs.clone()).collect();
     let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     if let Some(name) = args.bugs.iter().find(|name| !known.contains(&name.as_str())) {
         return Err(Failure::unknown_name("bug", name, "--bugs", &known));
@@ -116,7 +115,7 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
 
 /// Adds the shards and relays that a cluster needs for `bug` to have an effect.
 fn with_layers(mut command: RunCommand, bug: &str) -> RunCommand {
-    let scaling = systems::all().iter().find_map(|system| system.profile().scaling);
+    let scaling = clients::all().iter().find_map(|system| system.profile().scaling);
     let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug)).unwrap_or_default();
     for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
         if let Some(count) = count {

@@ -7,13 +7,13 @@ use crate::batch::{Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, drive, 
 use crate::engine::crash_states::KeptStateTrials;
 use crate::engine::{self, Signals};
 use crate::runs::planning::{recorded_plan, replay_plan};
+use plans::Plan;
 use reader::output::terminal::announce;
 use reader::verdicts::{explanation, judging};
 use records::event::NullSink;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, RunFolder};
-use runner::plans::Plan;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -14,7 +14,7 @@ use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use records::values::exit::Failure;
 use std::time::Duration;
 
-fn calm_plan() -> runner::plans::Plan {
+fn calm_plan() -> plans::Plan {
     RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap()
 }
 

@@ -2,9 +2,9 @@
 
 use history::NodeId;
 use records::values::exit::Failure;
-use runner::systems::{self, ClientObservers, ClientSettings, Route, System};
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{ClientObservers, ClientSettings, Route, System};
 use workloads::KvClient;
 
 /// The first placeholder node ID. The real IDs are unknown, so each address gets a placeholder. No placeholder
@@ -27,7 +27,7 @@ impl Endpoints {
         timeout: Duration,
     ) -> Result<Self, Failure> {
         let stores =
-            || systems::all().iter().copied().filter(|system| system.profile().clients.is_store);
+            || clients::all().iter().copied().filter(|system| system.profile().clients.is_store);
         let system = stores().find(|system| system.name() == name).ok_or_else(|| {
             Failure::unknown_name(
                 "system",

@@ -6,13 +6,13 @@ use super::endpoints::Endpoints;
 use history::NodeId;
 use reader::output::terminal::to_stdout;
 use records::values::exit::{Exit, Failure};
-use runner::systems::{ClientObservers, ClientSettings, Route};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::{ClientObservers, ClientSettings, Route};
 use tokio::time::{Instant, sleep};
 use workloads::{Completion, Invocation};
 

@@ -7,16 +7,16 @@ use super::members::{Survey, table};
 use super::printer::Printer;
 use super::values::{node_number, period};
 use clap::{Args, Subcommand};
+use clients::reference::shards::calls::{self, ListShardsResponse, ShardPlacement};
 use reader::output::terminal::progress::{Progress, busy};
 use reader::output::terminal::to_stderr;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
-use runner::systems::HandoverError;
-use runner::systems::reference::shards::calls::{self, ListShardsResponse, ShardPlacement};
 use serde::Serialize;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::HandoverError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

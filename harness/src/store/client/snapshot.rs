@@ -4,11 +4,11 @@
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;
+use clients::reference::members::{self, CallError};
+use clients::reference::shards::calls;
 use reader::output::terminal::progress::{Progress, busy};
 use reader::output::terminal::to_stderr;
 use records::values::exit::{Exit, Failure};
-use runner::systems::reference::members::{self, CallError};
-use runner::systems::reference::shards::calls;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::Duration;

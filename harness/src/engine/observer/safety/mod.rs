@@ -9,8 +9,8 @@
 //! positives.
 
 use faults::Member;
-use runner::systems::RaftState;
 use std::collections::{BTreeMap, VecDeque};
+use systems::RaftState;
 
 /// How many claims and how many terms are remembered.
 const REMEMBERED: usize = 64;

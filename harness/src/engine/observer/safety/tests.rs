@@ -3,7 +3,7 @@
 use super::SafetyMonitor;
 use faults::Member;
 use history::NodeId;
-use runner::systems::RaftState;
+use systems::RaftState;
 
 fn n(node: u16) -> Member {
     Member { node: NodeId(node), life: 0 }

@@ -3,8 +3,8 @@
 use super::{PERIOD, ShardObserver};
 use faults::{BoxFuture, EnvironmentError, Shard, ShardMap, Shards};
 use history::NodeId;
-use runner::systems::{HandoverError, HandoverRequest};
 use std::time::Duration;
+use systems::{HandoverError, HandoverRequest};
 use tokio::time::{Instant, sleep};
 
 /// The timeout of one request.

@@ -7,8 +7,8 @@
 use faults::{Random, Shard, ShardMap};
 use history::{Nanos, NodeId};
 use records::shards::{ReplicaReport, ShardEvent};
-use runner::systems::NodeShards;
 use std::collections::BTreeMap;
+use systems::NodeShards;
 
 /// The share of turns in which faults aim at the group that keeps the map.
 const MAP_PERCENT: u64 = 20;

@@ -1,12 +1,12 @@
 //! The model of a cluster: one map, which a node serves while it reaches a leader that reaches a majority.
 
 use super::trace::{Bug, Condition, Trace};
+use deploy::NodePaths;
+use deploy::launcher::{ExitHook, ExitStatus, ProcessExit};
 use faults::{AppliedPlan, Link, NetworkPlan, Random};
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use records::values::seed::Seed;
-use runner::deployment::NodePaths;
-use runner::deployment::launcher::{ExitHook, ExitStatus, ProcessExit};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;

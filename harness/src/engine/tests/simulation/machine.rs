@@ -2,19 +2,19 @@
 
 use super::cluster::{Cluster, HEARTBEAT};
 use super::trace::{Bug, Condition};
+use deploy::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
+use deploy::traffic::Traffic;
+use deploy::{DeployError, NodeProcess};
 use faults::netns::Namespaces;
 use faults::{AppliedPlan, BoxFuture, CpuShare, EnvironmentError, Network, NetworkPlan};
 use faults::{ProcessState, ProcessUsage};
 use history::NodeId;
-use runner::deployment::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
-use runner::deployment::traffic::Traffic;
-use runner::deployment::{DeployError, NodeProcess};
-use runner::recording::recorder::RunClock;
-use runner::systems::{FixedAddresses, NodeAddresses, NodeSpec, System};
+use recording::recorder::RunClock;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::{FixedAddresses, NodeAddresses, NodeSpec, System};
 use tokio::time::Instant;
 
 /// Just above the time limit of an audit.

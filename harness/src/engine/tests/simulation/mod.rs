@@ -24,24 +24,24 @@ use crate::engine::phases::start::{Launch, RunSetup};
 use crate::engine::{self, Host, Options, RunResult, Signals, attempts};
 use clap::{Args, FromArgMatches};
 use cluster::Behaviour;
+use deploy::Deployment;
 use parking_lot::Mutex;
+use plans::{Plan, Request, Subject};
 use reader::output::exhibits::{self, Sources};
 use reader::verdicts::judging::{self, CheckOptions};
 use reader::verdicts::{Check, VerdictDocument};
+use recording::recorder::RunClock;
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::plan::PlanRecord;
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
-use runner::deployment::Deployment;
-use runner::plans::{Plan, Request, Subject};
-use runner::recording::recorder::RunClock;
-use runner::systems::SharedSystem;
 use serde_json::Value;
 use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 use system::FakeSystem;
+use systems::SharedSystem;
 use tempfile::TempDir;
 
 /// The flags that a test need not give. The low rate keeps histories small.

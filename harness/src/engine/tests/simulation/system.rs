@@ -3,16 +3,16 @@
 use super::cluster::{Cluster, HEARTBEAT, Node, Reply};
 use faults::{Budget, Link};
 use history::NodeId;
-use runner::plans::Request;
-use runner::systems::described::ClientKind;
-use runner::systems::{
-    ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
-    ReplicaState, Role, Route, SharedSystem, System, is_file, patience,
-};
+use plans::Request;
 use serde_json::{Value, json};
 use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;
+use systems::described::ClientKind;
+use systems::{
+    ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
+    ReplicaState, Role, Route, SharedSystem, System, is_file, patience,
+};
 use tokio::time::{sleep, timeout};
 use workloads::{
     BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, api,
@@ -32,7 +32,7 @@ pub(super) struct FakeSystem {
 
 impl FakeSystem {
     pub(super) fn new(request: &Request, cluster: Cluster) -> Self {
-        let load = || runner::systems::load(&request.selection(), ClientKind::Program).unwrap();
+        let load = || clients::load(&request.selection(), ClientKind::Program).unwrap();
         let file = is_file(&request.system).then(load);
         let mut profile = Profile::new("fake", "");
         if let Some(file) = file.as_deref().map(System::profile) {

@@ -3,8 +3,8 @@
 //! A decision depends only on the leader's current view, and never on earlier steps. An interrupted command can
 //! therefore be repeated: it continues where the cluster is, and does nothing if the goal is reached.
 
+use clients::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
 use records::values::exit::{Exit, Failure};
-use runner::systems::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -6,10 +6,10 @@
 use super::goal::{Goal, LeaderView, NextAction, refusal};
 use super::survey::Survey;
 use crate::store::client::endpoints::Endpoints;
+use clients::reference::members::{self, CallError, LeaderRequest, NodeView};
 use reader::output::terminal::progress::{Progress, busy};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
-use runner::systems::reference::members::{self, CallError, LeaderRequest, NodeView};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Builds the command that starts a new member.
 
 use super::args::NewNodeArgs;
+use clients::reference::members::NodeView;
 use records::values::duration;
-use runner::systems::reference::members::NodeView;
 use std::net::SocketAddr;
 
 /// The ID of every cluster that was not restored from a backup.

@@ -4,8 +4,8 @@
 //! address counts only if it has the identity that was expected there.
 
 use crate::store::client::endpoints::Endpoints;
+use clients::reference::members::{self, NodeView};
 use records::values::exit::Failure;
-use runner::systems::reference::members::{self, NodeView};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::args::NewNodeArgs;
 use super::goal::{Goal, LeaderView, NextAction};
 use super::start::start_command;
-use runner::systems::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
+use clients::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
 use std::net::SocketAddr;
 use std::time::Duration;
 
