@@ -51,10 +51,7 @@
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
 //! | `args` | which commands and flags are there |
-//! | `batch` | how are many runs started, and their failures compared |
-//! | `nights` | how is a plan of many runs executed and summarized |
-//! | `runs` | how is one run, a series or a retest executed and shown |
-//! | `shrinking` | which few faults repeat a failure |
+//! | `campaigns` | how are runs, series, nights, `shrink` and `retest` executed |
 //! | `server` | how are runs and nights shown in a browser |
 //! | `commands` | what does each command of the program do |
 
@@ -67,16 +64,13 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 mod args;
-mod batch;
+mod campaigns;
 mod commands;
 mod engine;
 mod exact;
 mod migrate;
-mod nights;
-mod runs;
 mod scaffold;
 mod server;
-mod shrinking;
 #[cfg(feature = "reference")]
 mod store;
 pub mod systems;

@@ -198,7 +198,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/deploy/src/launcher/side_logs/",
     "harness/deploy/src/supervisor/child.rs",
     "harness/recording/src/ring.rs",
-    "harness/src/batch/trials.rs",
+    "harness/src/campaigns/batch/trials.rs",
     "harness/src/engine/monitors/client_notes.rs",
     "harness/src/engine/phases/opening.rs",
     "harness/src/engine/phases/start.rs",
@@ -213,15 +213,15 @@ const OWN_WRITERS: &[&str] = &[
     "harness/reader/src/verdicts/judging/crash_states.rs",
     "harness/reader/src/verdicts/judging/mod.rs",
     "harness/src/exact/archive.rs",
-    "harness/src/nights/journal.rs",
-    "harness/src/nights/merge.rs",
+    "harness/src/campaigns/nights/journal.rs",
+    "harness/src/campaigns/nights/merge.rs",
     // It writes an input of a run, with the arguments hidden.
     "harness/deploy/src/containers/images.rs",
     "harness/deploy/src/containers/setup.rs",
     "harness/plans/src/replay/secrets.rs",
     "harness/src/exact/record.rs",
-    "harness/src/shrinking/execution.rs",
-    "harness/src/shrinking/publish.rs",
+    "harness/src/campaigns/shrinking/execution.rs",
+    "harness/src/campaigns/shrinking/publish.rs",
     // It writes the nodes' own files or packets, which are not masked and not uploaded.
     "harness/deploy/src/assertions/mod.rs",
     "harness/deploy/src/containers/instrumented.rs",
@@ -274,7 +274,7 @@ fn classes_of_faults_are_named_by_constants() {
     ];
     let literals = classes.map(|class| format!("\"{class}\""));
     forbid(
-        "faults/src harness/reader/src/verdicts harness/plans/src harness/src/engine harness/src/shrinking",
+        "faults/src harness/reader/src/verdicts harness/plans/src harness/src/engine harness/src/campaigns/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
         &["faults/src/class_name.rs"],
         "use `faults::class_name`",
@@ -333,11 +333,12 @@ fn no_catch_all_modules() {
     }
 }
 
-/// The parts of the crates of the program. Each may use only those before it, so they form no circle.
-const PARTS: [(&str, &[&str]); 2] = [
-    ("harness/reader", &["verdicts", "output", "commands"]),
+/// The parts of some folders. Each may use only those before it, so they form no circle.
+const PARTS: [(&str, &[&str]); 3] = [
+    ("harness/reader/src", &["verdicts", "output", "commands"]),
+    ("harness/src/campaigns", &["batch", "nights", "runs", "shrinking"]),
     (
-        "harness",
+        "harness/src",
         &[
             "migrate",
             "engine",
@@ -345,10 +346,7 @@ const PARTS: [(&str, &[&str]); 2] = [
             "store",
             "scaffold",
             "args",
-            "batch",
-            "nights",
-            "runs",
-            "shrinking",
+            "campaigns",
             "server",
             "commands",
             "testing",
@@ -359,21 +357,23 @@ const PARTS: [(&str, &[&str]); 2] = [
 #[test]
 fn the_parts_of_the_program_depend_in_one_direction() {
     for (name, parts) in PARTS {
-        let entries = fs::read_dir(root().join(name).join("src")).expect("the sources").flatten();
+        let entries = fs::read_dir(root().join(name)).expect("the sources").flatten();
         for entry in entries.map(|entry| entry.file_name().to_string_lossy().into_owned()) {
-            let is_known =
-                [parts, &["lib.rs", "main.rs", "systems.rs"]].concat().contains(&entry.as_str());
+            let is_known = [parts, &["lib.rs", "main.rs", "mod.rs", "systems.rs"]]
+                .concat()
+                .contains(&entry.as_str());
             assert!(is_known, "{entry} must be in one of the parts of {name}");
         }
 
         for (index, part) in parts.iter().enumerate() {
-            let later =
-                Vec::from_iter(parts[index + 1..].iter().map(|module| format!("crate::{module}")));
+            let parent = if name.ends_with("campaigns") { "campaigns" } else { "crate" };
+            let later = parts[index + 1..].iter().map(|module| format!("{parent}::{module}"));
+            let later = Vec::from_iter(later);
             let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
             // A grouped import would hide the name of a part.
             words.push("crate::{");
             let why = format!("`{part}` may only use the parts before it in {parts:?}");
-            forbid(&format!("{name}/src/{part}"), &words, &[], &why);
+            forbid(&format!("{name}/{part}"), &words, &[], &why);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! `harness hunt`: measures how reliably and how fast runs find the seeded bugs.
 
 use crate::args::{HuntArgs, Shard};
+use crate::campaigns::nights::{execution, hunt};
 use crate::engine::Signals;
-use crate::nights::{execution, hunt};
 use records::values::exit::{Exit, Failure};
 
 /// Runs every bug with every seed, and prints a table in Markdown.

@@ -1,8 +1,8 @@
 //! `harness merge`: merges the shards of a night, and writes its page.
 
 use crate::args::MergeArgs;
-use crate::nights::merge::merge;
-use crate::nights::publish;
+use crate::campaigns::nights::merge::merge;
+use crate::campaigns::nights::publish;
 use records::values::exit::{Exit, Failure};
 
 /// Merges shards into one night, and writes its page.

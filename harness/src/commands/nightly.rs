@@ -1,9 +1,9 @@
 //! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
 
 use crate::args::{NightlyArgs, Shard};
+use crate::campaigns::nights::{execution, plan_file, publish};
+use crate::campaigns::runs::given_or_drawn_seed;
 use crate::engine::Signals;
-use crate::nights::{execution, plan_file, publish};
-use crate::runs::given_or_drawn_seed;
 use records::values::exit::{Exit, Failure};
 
 /// Executes a plan, and writes the page of the night.

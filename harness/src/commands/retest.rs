@@ -1,9 +1,9 @@
 //! `harness retest`: says whether the failures of a run, a series or a night are fixed in the current checkout.
 
 use crate::args::RetestArgs;
-use crate::batch::choose_failure;
-use crate::nights::past::PastRuns;
-use crate::runs::retest::{self, Scope};
+use crate::campaigns::batch::choose_failure;
+use crate::campaigns::nights::past::PastRuns;
+use crate::campaigns::runs::retest::{self, Scope};
 use reader::commands::latest;
 use reader::verdicts::failures::Finding;
 use reader::verdicts::judging;

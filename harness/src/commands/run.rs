@@ -1,10 +1,10 @@
 //! `harness run`: executes one run, or a series.
 
 use crate::args::RunArgs;
+use crate::campaigns::nights::series;
+use crate::campaigns::runs::{first_plan, run_series, run_single};
 use crate::engine::Signals;
 use crate::exact;
-use crate::nights::series;
-use crate::runs::{first_plan, run_series, run_single};
 use crate::scaffold;
 use deploy::supervisor::open_files;
 use plans::Plan;

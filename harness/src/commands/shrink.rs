@@ -1,7 +1,7 @@
 //! `harness shrink`: reduces a failed run to a small schedule that fails reliably.
 
 use crate::args::ShrinkArgs;
-use crate::shrinking;
+use crate::campaigns::shrinking;
 use reader::commands::latest;
 use reader::verdicts::judging;
 use records::RunFolder;

@@ -1,6 +1,6 @@
 //! The first page of the server: the nights, the shrunk runs and the runs of a folder.
 
-use crate::nights::{self, journal::NightJournal, journal::RUNS, series};
+use crate::campaigns::nights::{self, journal::NightJournal, journal::RUNS, series};
 use maud::{Html, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reader::output::report::markup;

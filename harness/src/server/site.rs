@@ -4,7 +4,9 @@
 //! Reports are rendered on request, so runs of older versions and runs without a report get the current page.
 
 use super::index;
-use crate::nights::{self, journal::NightJournal, journal::RUNS, journal::subfolders, series};
+use crate::campaigns::nights::{
+    self, journal::NightJournal, journal::RUNS, journal::subfolders, series,
+};
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
 use reader::output::report;
