@@ -7,6 +7,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const FOLDERS: [&str; 5] = ["checker", "cluster", "faults", "harness", "workloads"];
 const CRATES: [&str; 13] = [
     "checker/history",
     "checker",
@@ -311,13 +312,21 @@ fn every_module_opens_with_an_essay() {
 
 #[test]
 fn files_stay_readable() {
-    for folder in ["checker", "cluster", "faults", "harness", "workloads"] {
+    for folder in FOLDERS {
         for (path, text) in sources(folder) {
             // Blank lines and comments make a file easier to read, so they are free.
             let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
             let lines = text.lines().map(str::trim).filter(is_code).count();
             assert!(lines <= 600, "{path} has {lines} lines of code; split it (limit 600)");
         }
+    }
+}
+
+#[test]
+fn a_module_with_a_folder_begins_in_its_mod_rs() {
+    for (path, _) in FOLDERS.into_iter().flat_map(sources) {
+        let folder = root().join(&path).with_extension("");
+        assert!(!folder.is_dir(), "move {path} into its folder, as mod.rs");
     }
 }
 

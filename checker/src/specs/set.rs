@@ -5,7 +5,7 @@
 //!
 //! If each element is added at most once and none is removed, the history can be checked without a
 //! search, however long it is. Histories with removes, repeated adds or `contains` calls are also
-//! decided in most cases (`fast/set.rs`). The rest are checked by the general search.
+//! decided in most cases (`fast::set`). The rest are checked by the general search.
 
 use super::register::Value;
 use super::text::listed;

@@ -2,7 +2,7 @@
 //!
 //! The result of an append depends on the string before it. If each part of a string can be traced
 //! to one call, the reads reveal that earlier string, and the history can be checked without a
-//! search (`fast/string.rs`). Other histories are checked by the general search, which stays small
+//! search (`fast::string`). Other histories are checked by the general search, which stays small
 //! because each read shows the whole string.
 
 use crate::fast::string::string;
