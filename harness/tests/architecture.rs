@@ -203,7 +203,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/src/engine/monitors/client_notes.rs",
     "harness/src/engine/phases/opening.rs",
     "harness/src/engine/phases/start.rs",
-    "harness/src/engine/promises/collector.rs",
+    "harness/src/engine/programs/collector.rs",
     "harness/src/exact/emulator.rs",
     // It copies or converts masked records.
     "harness/records/src/folder/line_file.rs",

@@ -26,7 +26,7 @@ mod roll_call;
 mod rounds;
 mod scope;
 mod sightings;
-mod vigil;
+mod silence;
 
 pub use rounds::Playback;
 

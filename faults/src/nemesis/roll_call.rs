@@ -1,7 +1,7 @@
 //! Decides when each node must show its state, before a restart or a snapshot can repair it.
 //!
 //! A *roll call* takes the leader away, with the rest of a minority, until each node has led. All other nodes are then
-//! *needed*, so one that is stuck causes a silence, which `vigil` decides. Each new leader *serves* the reads that
+//! *needed*, so one that is stuck causes a silence, which `SilenceWatch` decides. Each new leader *serves* the reads that
 //! follow every round, so one whose state is damaged gives a wrong answer. The node that is taken away has already
 //! led, so a roll call does not repair what it has yet to see.
 //!

@@ -4,14 +4,14 @@
 //! stuck cluster. Rounds need no such slack, and a stuck cluster stays stuck until the checks detect it.
 //!
 //! The rounds that a plan lists come first, and the `generator` draws the rest. `failover` ends a fault of the leader
-//! when another node has taken over, and `vigil` keeps the leader away until the others serve. `roll_call` says when
+//! when another node has taken over, and `silence` keeps the leader away until the others serve. `roll_call` says when
 //! each node must show its state.
 
 use super::generator::Generator;
 use super::roll_call::RollCalls;
 use super::scope::Scope;
 use super::sightings::{Stage, watch_all};
-use super::vigil::Vigil;
+use super::silence::SilenceWatch;
 use super::{Nemesis, PlayedSchedule};
 use crate::classes::registry;
 use crate::disk::WatchCommand;
@@ -116,7 +116,7 @@ impl Nemesis {
             let watched = if is_measuring { leader } else { None };
             last_id = schedule.renumber(last_id);
             let failover = &mut interlude.generator.failover;
-            let mut hold = interlude.vigil.hold(&round.name, &mut schedule, failover.assumed());
+            let mut hold = interlude.silence.hold(&round.name, &mut schedule, failover.assumed());
 
             let failover_measured = async {
                 let Some(node) = watched else { return pending().await };
@@ -145,7 +145,7 @@ impl Nemesis {
                 interlude.roll_calls.end();
             }
             interlude.roll_calls.learn(&round.name, &receipts);
-            interlude.vigil.learn(hold, round, &receipts);
+            interlude.silence.learn(hold, round, &receipts);
             played.receipts.extend_from_slice(&receipts);
             played.unhealed.extend(unhealed);
             last_round = (schedule, receipts);
@@ -158,7 +158,7 @@ impl Nemesis {
 struct Interlude<'a> {
     environment: &'a dyn Environment,
     generator: Generator<'a>,
-    vigil: Vigil<'a>,
+    silence: SilenceWatch<'a>,
     roll_calls: RollCalls,
     /// A round that was drawn, and waits for a round of a roll call.
     postponed: Option<Round>,
@@ -181,7 +181,7 @@ impl<'a> Interlude<'a> {
             roll_calls: RollCalls::new(generator.called_nodes()),
             postponed: None,
             generator,
-            vigil: Vigil::new(playback, environment),
+            silence: SilenceWatch::new(playback, environment),
             listed: playback.rounds.iter().collect(),
             timed: &playback.timed,
             start,
@@ -210,7 +210,7 @@ impl<'a> Interlude<'a> {
         self.generator.learn(schedule, receipts);
         self.further_end = None;
 
-        if let Some(repetition) = self.vigil.await_repetition().await {
+        if let Some(repetition) = self.silence.await_repetition().await {
             return Some(repetition);
         }
         let is_timed_due = self

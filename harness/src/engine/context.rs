@@ -7,7 +7,7 @@ use super::monitors::fail_fast::RaftWatch;
 use super::monitors::limits::LimitWatch;
 use super::monitors::sampler::Sampler;
 use super::nemesis::NemesisHooks;
-use super::promises::AssertionCollector;
+use super::programs::AssertionCollector;
 use super::signals::Signals;
 use super::{Host, Options};
 use crate::engine::observer::{ClusterView, Observer};

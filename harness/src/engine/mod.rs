@@ -18,7 +18,7 @@
 //!    its own state (`replicas`), and for those of its shards.
 //! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
 //!
-//! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`). `load` has all
+//! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`programs`). `load` has all
 //! that differs between a run with clients and one with only programs.
 //!
 //! The phases share a `context`. Beside them, each `worker` is a client, the `observer` follows the leader, `nemesis`
@@ -44,7 +44,7 @@ mod monitors;
 mod nemesis;
 pub(crate) mod observer;
 mod phases;
-mod promises;
+mod programs;
 mod replicas;
 mod signals;
 mod waiting;
@@ -61,7 +61,7 @@ pub(crate) use phases::start::settings as start_settings;
 use phases::start::{self, Launch, RunSetup};
 use phases::{formation, judge, opening, stop, work};
 use plans::Plan;
-use promises::{Drivers, Programs};
+use programs::{Drivers, Programs};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::{self, CheckOptions};
 use recording::recorder::RunClock;

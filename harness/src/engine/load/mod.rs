@@ -12,7 +12,7 @@ pub(super) mod settle;
 use super::context::RunContext;
 use super::inquiry::Inquirer;
 use super::monitors::standstill;
-use super::promises::{self, Program};
+use super::programs::{self, Program};
 use super::replicas::Breaks;
 use super::worker::{
     Inspector, Pace, SharedGenerator, Worker, WorkerContext, makes_single_attempts, roles, suspects,
@@ -98,7 +98,7 @@ impl Load for ProgramLoad {
         run: &'a RunContext<'_>,
         limit: Duration,
     ) -> PhaseFuture<'a, Vec<Program>> {
-        Box::pin(promises::workload(run, limit))
+        Box::pin(programs::workload(run, limit))
     }
 
     fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure> {

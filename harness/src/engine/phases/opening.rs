@@ -10,7 +10,7 @@
 use crate::engine::context::RunContext;
 use crate::engine::monitors::leadership::{LeadershipWatch, election_hint};
 use crate::engine::observer::ClusterView;
-use crate::engine::promises::Programs;
+use crate::engine::programs::Programs;
 use crate::engine::waiting::{log_lines, wait};
 use crate::engine::worker::Session;
 use deploy::Deployment;

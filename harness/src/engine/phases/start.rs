@@ -13,7 +13,7 @@ use crate::engine::observer::{ClusterView, Nodes, Observer};
 use crate::engine::signals::Signals;
 use crate::engine::waiting::show_wait;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
-use crate::engine::{Host, NewClient, Options, crash_states, load, promises};
+use crate::engine::{Host, NewClient, Options, crash_states, load, programs};
 use deploy::launcher::OnWait;
 use deploy::{Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
 use faults::Capability;
@@ -87,7 +87,7 @@ pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'
     journal.record(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let collector =
-        promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
+        programs::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await;
     let deployment = deployment.map_err(|error| note_starvation(sampler.as_deref(), error))?;
     if let Some(sampler) = &sampler {

@@ -11,9 +11,9 @@ use crate::engine::monitors::leadership::LeadershipWatch;
 use crate::engine::monitors::standstill::DeadClusterWatch;
 use crate::engine::nemesis::Activity;
 use crate::engine::nemesis::moments::RunMoments;
-use crate::engine::promises::Drivers;
+use crate::engine::programs::Drivers;
 use crate::engine::worker::{
-    ReadyWorker, WorkerContext, canvass, handover, has_stateless_clients, prepare, renewals,
+    ReadyWorker, WorkerContext, handover, has_stateless_clients, leader_probe, prepare, renewals,
 };
 use deploy::{RealEnvironment, RunObserver};
 use faults::{Nemesis, PlayedSchedule};
@@ -218,7 +218,7 @@ fn spawn_workers(
             // An attempt must begin soon after the limit has passed, even if the one before it hangs.
             let context =
                 WorkerContext { deadline: plan.deadline / 2, ..run.worker_context.clone() };
-            workers.spawn(canvass::ask_in_silence(
+            workers.spawn(leader_probe::ask_in_silence(
                 context,
                 node,
                 limit,

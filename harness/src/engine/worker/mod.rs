@@ -10,11 +10,11 @@
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
 
 pub(crate) mod affinity;
-pub(crate) mod canvass;
 mod clients;
 pub(crate) mod handover;
 mod inspector;
 mod late;
+pub(crate) mod leader_probe;
 mod leader_search;
 mod pace;
 pub(crate) mod renewals;

@@ -2,9 +2,9 @@
 
 use super::CheckOptions;
 use super::input::{self, malformed};
+use super::inventory::{LoadedRecords, history_entries};
 use super::limited::{LimitedReader, ReadLimits};
 use super::open::Pipes;
-use super::stocktaking::{LoadedRecords, history_entries};
 use crate::verdicts::evidence::damage::Dependents;
 use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::evidence::{Evidence, FurtherRecords};

@@ -5,12 +5,13 @@
 //! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
 //!
 //! If the harness was killed, the folder is judged by what it contains. Complete lines count, and a torn last line
-//! does not. `stocktaking` finds the files that were damaged later.
+//! does not. `inventory` finds the files that were damaged later.
 
 pub mod certificate;
 pub mod crash_states;
 mod figures;
 mod input;
+mod inventory;
 mod limited;
 mod load;
 mod locate;
@@ -20,7 +21,6 @@ mod model;
 mod open;
 mod readings;
 pub mod shortfall;
-mod stocktaking;
 mod streamed;
 
 pub(crate) use figures::counts;

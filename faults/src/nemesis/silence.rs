@@ -30,7 +30,7 @@ const RECENT: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
 
 /// Decides which faults are held, and for how long.
-pub(super) struct Vigil<'a> {
+pub(super) struct SilenceWatch<'a> {
     environment: &'a dyn Environment,
     /// `None` if the system claims no limit, or once a silence has lasted for the whole limit.
     limit: Option<Duration>,
@@ -54,7 +54,7 @@ pub(super) struct Hold {
     pub(super) is_served: bool,
 }
 
-impl<'a> Vigil<'a> {
+impl<'a> SilenceWatch<'a> {
     pub(super) fn new(playback: &Playback, environment: &'a dyn Environment) -> Self {
         Self {
             environment,
