@@ -40,7 +40,7 @@
 //! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
 //! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
 //!
-//! Most steps are in the internal crates in the folders of `harness/`; `harness/docs/architecture.md` says how they
+//! Most steps are in the internal crates in the folders of `harness/`; `ARCHITECTURE.md` says how they
 //! depend on each other. Each part of this crate uses only those above it.
 //!
 //! | part | answers |

@@ -1,4 +1,4 @@
-//! Checks the architecture rules in `harness/docs/architecture.md` by reading the source.
+//! Checks the architecture rules in `ARCHITECTURE.md` by reading the source.
 //!
 //! Each rule names words that must not appear in a folder, and what to use instead. The tests only
 //! read Rust sources and say nothing about behaviour. A rule that matches no file fails, so that
@@ -436,7 +436,7 @@ fn shared_code_names_no_system() {
 /// Every file and function that the page names must exist.
 #[test]
 fn the_traced_paths_point_at_what_is_there() {
-    let page = fs::read_to_string(root().join("harness/docs/architecture.md")).expect("the page");
+    let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page");
     let mut functions = 0;
     for line in page.lines() {
         let mut file: Option<(&str, String)> = None;

@@ -88,7 +88,7 @@ macro_rules! manual {
                     "the JSON and the exit codes of `harness client`";
             }
             "Appendix: for contributors" {
-                "architecture" in "harness/docs/architecture.md":
+                "architecture" in "ARCHITECTURE.md":
                     "crates, data flow, and paths through the code";
                 "checker" in "checker/DESIGN.md":
                     "how a history is decided, and why to believe it";
