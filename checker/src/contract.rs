@@ -2,7 +2,7 @@
 //! history.
 
 use crate::budget::{Budget, Halt};
-use crate::sequential::SequentialSpec;
+use stateright::semantics::SequentialSpec;
 use std::fmt::Debug;
 use std::hash::Hash;
 

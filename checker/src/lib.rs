@@ -41,9 +41,7 @@
 //! | allow several right answers | [`Spec`] |
 //! | limit the time, or read the verdict | [`check_within`], [`Report`] |
 //!
-//! The default feature `stateright` makes [`SequentialSpec`] the trait of the crate stateright, so
-//! one implementation serves both crates. With `default-features = false`, this crate declares an
-//! equal trait and builds much sooner.
+//! [`SequentialSpec`] is the trait of the crate stateright, so one implementation serves both crates.
 //!
 //! The rest of this page describes the layer below [`check`], which has limits, certificates and a
 //! counterexample for every key. [`calls`] converts a history for that layer.
@@ -209,7 +207,6 @@ mod proof;
 pub mod registers;
 mod route;
 mod search;
-mod sequential;
 mod shrink;
 mod sort;
 pub mod specs;
@@ -230,4 +227,4 @@ pub use library::{
 };
 pub use linearizable::{KeyCalls, Part, linearizable, linearizable_keys, linearizable_parts};
 pub use options::{Coordinates, Options};
-pub use sequential::SequentialSpec;
+pub use stateright::semantics::SequentialSpec;

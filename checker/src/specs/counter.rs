@@ -4,8 +4,8 @@
 //! [`Ret::Overflow`], which no real system returns.
 
 use crate::fast::counter::{counter, excerpt};
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Excerpt, Finding, Halt, Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 
 /// The value of the counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,8 +4,8 @@
 //! is the object of *one* key, and the key of an operation is ignored. Stateright's testers do not
 //! split by key, so they check the operations of all keys as if on one object.
 
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 use std::sync::Arc;
 
 /// The object of a single key. It does not store which key that is.

@@ -15,8 +15,8 @@ use super::text::listed;
 use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::list::{self, list};
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Spec};
+use stateright::semantics::SequentialSpec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

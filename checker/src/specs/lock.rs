@@ -10,8 +10,8 @@
 use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::lock::{Action, BYTES_PER_CALL, OwnerCall, lock};
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Spec};
+use stateright::semantics::SequentialSpec;
 
 /// The holder of the lock and the last token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,8 +5,8 @@
 //! as easy to check as a register with two values. A read of the whole set involves all elements at
 //! once and requires [`Set`](super::set::Set).
 
-use crate::sequential::SequentialSpec;
 use crate::{Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 
 /// Whether the element is in the set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

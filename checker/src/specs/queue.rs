@@ -6,8 +6,8 @@
 use super::register::Value;
 use super::text::listed;
 use crate::fast::queue::queue;
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 use std::collections::VecDeque;
 
 /// The items in the queue, oldest first.

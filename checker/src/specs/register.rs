@@ -3,8 +3,8 @@
 //! The state is the value, or `None` if there is no value. This is the specification of one key of
 //! a key-value store.
 
-use crate::sequential::SequentialSpec;
 use crate::{Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
 

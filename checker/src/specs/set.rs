@@ -12,8 +12,8 @@ use super::text::listed;
 use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::set::{self, set};
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Spec};
+use stateright::semantics::SequentialSpec;
 use std::collections::BTreeSet;
 
 /// The elements of the set.

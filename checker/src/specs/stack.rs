@@ -6,8 +6,8 @@
 use super::register::Value;
 use super::text::listed;
 use crate::fast::stack::stack;
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 
 /// The items on the stack, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

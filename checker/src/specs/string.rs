@@ -6,8 +6,8 @@
 //! because each read shows the whole string.
 
 use crate::fast::string::string;
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 
 /// The string.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

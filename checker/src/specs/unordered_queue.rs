@@ -14,8 +14,8 @@
 use super::register::Value;
 use super::text::listed;
 use crate::fast::unordered_queue::unordered_queue;
-use crate::sequential::SequentialSpec;
 use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
+use stateright::semantics::SequentialSpec;
 use std::collections::BTreeMap;
 
 /// The items in the queue, and the calls of unknown outcome that may have taken some of them.
