@@ -380,7 +380,7 @@ fn the_parts_of_the_program_depend_in_one_direction() {
             let later = Vec::from_iter(later);
             let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
             // A grouped import would hide the name of a part.
-            words.push("crate::{");
+            words.extend(["crate::{", "campaigns::{"]);
             let why = format!("`{part}` may only use the parts before it in {parts:?}");
             forbid(&format!("{name}/{part}"), &words, &[], &why);
         }

@@ -20,8 +20,6 @@
 
 mod choice;
 mod classes;
-#[cfg(test)]
-mod compose_tests;
 mod key_bound;
 mod machines;
 mod programs;
@@ -98,3 +96,6 @@ impl Plan {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

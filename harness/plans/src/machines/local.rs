@@ -137,12 +137,7 @@ mod tests {
         };
 
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args([
-            "--exact",
-            "plans::machines::local::tests::forbidden",
-            "--ignored",
-            "--nocapture",
-        ]);
+        command.args(["--exact", "machines::local::tests::forbidden", "--ignored", "--nocapture"]);
         command.env(FORBIDDEN, "");
         // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
         unsafe { command.pre_exec(forbid) };

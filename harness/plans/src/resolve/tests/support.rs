@@ -73,13 +73,11 @@ fn system_files() -> Column {
 }
 
 fn compose_files() -> Column {
-    let load = |(cell, keys)| match crate::compose_tests::with_volumes(
-        NODES,
-        &format!("{REQUIRED}\n{keys}"),
-    ) {
-        Err(failure) if failure.message.contains(" a container") => None,
-        system => Some((cell, system.unwrap())),
-    };
+    let load =
+        |(cell, keys)| match crate::tests::with_volumes(NODES, &format!("{REQUIRED}\n{keys}")) {
+            Err(failure) if failure.message.contains(" a container") => None,
+            system => Some((cell, system.unwrap())),
+        };
     KEYS.into_iter().filter_map(load).collect()
 }
 

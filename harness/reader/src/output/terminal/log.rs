@@ -86,7 +86,7 @@ mod tests {
         let log = Log { start: Instant::now(), style: Style::default() };
         tracing::subscriber::with_default(log, || {
             assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
-            assert!(tracing::event_enabled!(target: "drivers::etcd", tracing::Level::DEBUG));
+            assert!(tracing::event_enabled!(target: "clients::etcd", tracing::Level::DEBUG));
             // Without a target, the event belongs to this crate.
             assert!(tracing::event_enabled!(tracing::Level::DEBUG));
             assert!(
