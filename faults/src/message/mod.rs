@@ -58,7 +58,6 @@ use crate::network::link::Link;
 use history::NodeId;
 #[cfg(feature = "mechanisms")]
 pub use relays::Relays;
-#[cfg(feature = "mechanisms")]
 pub use rule::{MessageCounts, MessageRule};
 use std::collections::{BTreeMap, BTreeSet};
 
