@@ -193,7 +193,7 @@ impl RecentChanges {
 
 impl Store {
     /// Returns the changes to a key range, starting at revision `from`. The size of a batch is
-    /// limited. The next batch starts after [`ChangeBatch::revision`].
+    /// limited. The next batch starts after `ChangeBatch::revision`.
     ///
     /// # Errors
     /// Returns an error if some of these changes are no longer available.

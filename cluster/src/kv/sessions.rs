@@ -7,15 +7,15 @@
 //!
 //! The table is bounded in two ways:
 //!
-//! * With more than [`SESSIONS_MAX`] sessions, the least recently used one is evicted, and its
+//! * With more than `SESSIONS_MAX` sessions, the least recently used one is evicted, and its
 //!   commands are answered with "expired". Use is measured in log indexes, not in time, so all
 //!   nodes evict the same session.
-//! * With more than [`ANSWERS_MAX`] answers in a session, the one with the lowest sequence number
+//! * With more than `ANSWERS_MAX` answers in a session, the one with the lowest sequence number
 //!   is dropped, and its command is answered with "stale" if it is retried.
 //!
 //! The answers to transactions contain values. Their total size is therefore limited too. A session
-//! that exceeds [`SESSION_BYTES_MAX`] drops answers. If all sessions together exceed
-//! [`TOTAL_BYTES_MAX`], sessions are evicted.
+//! that exceeds `SESSION_BYTES_MAX` drops answers. If all sessions together exceed
+//! `TOTAL_BYTES_MAX`, sessions are evicted.
 //!
 //! A retried command is rejected once its answer or session is gone, because the command may
 //! already have been applied.

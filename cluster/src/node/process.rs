@@ -43,7 +43,7 @@ pub fn run(config: Config) -> Result<(), NodeError> {
 /// its log and returns.
 ///
 /// # Errors
-/// Returns a [`NodeError`]. The process should exit with its [`NodeError::exit_code`].
+/// A [`NodeError`] says why the node has stopped.
 pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     config.validate()?;
     if config.parent_death_signal {

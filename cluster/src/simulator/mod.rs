@@ -101,7 +101,7 @@ pub struct Plan {
     /// The number of the episode within the run. Episodes with the same seed are independent of
     /// each other.
     pub episode: u64,
-    /// The initial number of nodes, from 1 to [`NODES_MAX`]. Up to [`SPARES`] more nodes may join.
+    /// The initial number of nodes, from 1 to [`NODES_MAX`]. Up to `SPARES` more nodes may join.
     pub nodes: u64,
     /// How long the clients run.
     pub length: Time,
@@ -161,7 +161,7 @@ impl Plan {
     }
 }
 
-/// Divides a run of `seconds` seconds into episodes of equal length, at most [`EPISODE`] each.
+/// Divides a run of `seconds` seconds into episodes of equal length, at most `EPISODE` each.
 pub fn episodes(seed: u64, nodes: u64, seconds: u64, bugs: Bugs) -> impl Iterator<Item = Plan> {
     let total = seconds.saturating_mul(SECOND);
     let count = total.div_ceil(EPISODE).max(1);

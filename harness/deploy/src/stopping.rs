@@ -33,7 +33,7 @@ impl Deployment {
         self.inner.stop(grace)
     }
 
-    /// Like [`stop_blocking`](Self::stop_blocking), but without blocking the caller's runtime.
+    /// Like `stop_blocking`, but without blocking the caller's runtime.
     ///
     /// # Errors
     /// Something is still running.

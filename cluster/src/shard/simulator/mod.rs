@@ -42,7 +42,7 @@ pub struct Plan {
     pub bugs: Bugs,
 }
 
-/// Divides a run of `seconds` seconds into episodes of equal length, at most [`EPISODE`] each.
+/// Divides a run of `seconds` seconds into episodes of equal length, at most `EPISODE` each.
 pub fn episodes(
     seed: u64,
     nodes: u64,

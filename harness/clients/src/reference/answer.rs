@@ -4,7 +4,7 @@
 //! because the transport creates such statuses too. For example, a broken connection becomes
 //! UNAVAILABLE, and the node may or may not have received the request.
 //!
-//! This table classifies one attempt. If an operation has several attempts, [`super::attempt_log`]
+//! This table classifies one attempt. If an operation has several attempts, `super::attempt_log`
 //! decides its outcome.
 
 use cluster::proto::{self, ErrorCode, Reason};

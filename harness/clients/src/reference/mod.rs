@@ -8,7 +8,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`answer`] | the table that classifies every answer and every error as definite or indefinite |
-//! | [`attempt_log`] | the rule that decides the outcome of an operation from its attempts |
+//! | `attempt_log` | the rule that decides the outcome of an operation from its attempts |
 //! | [`client`] | an operation as several attempts, with one deadline and one sequence number |
 //! | `messages` | the record of the messages between nodes, and what they mean |
 //! | [`probe`] | a node's status |

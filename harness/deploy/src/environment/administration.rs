@@ -74,7 +74,7 @@ impl Deployment {
         self.tested_system().profile().nodes.is_added_before_start
     }
 
-    /// Returns where to ask `node` for its status. `None` while it is down, or [is leaving](Self::set_leaving).
+    /// Returns where to ask `node` for its status. `None` while it is down, or is leaving.
     #[must_use]
     pub fn status_address(&self, node: NodeId) -> Option<SocketAddr> {
         self.address(node).filter(|_| !self.inner.leaving.lock().contains(&node))

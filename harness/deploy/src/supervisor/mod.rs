@@ -194,7 +194,7 @@ pub(crate) fn is_socket(fd: i32) -> bool {
 pub enum Mounts {
     /// Only the descendants of the supervisor. The mounts end with them.
     Private,
-    /// The same, but the disks wait for [`Supervisor::start_disks`], because they may have to join the nodes' network.
+    /// The same, but the disks wait for `Supervisor::start_disks`, because they may have to join the nodes' network.
     Deferred,
     /// All processes, such as a container engine. The last command must unmount the disks.
     Shared,

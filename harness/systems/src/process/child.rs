@@ -137,7 +137,7 @@ fn no_pipe() -> io::Error {
     io::Error::other("it has no pipes")
 }
 
-/// Like [`ChildProcess::wait_or_end`], for a child that the caller has started by itself.
+/// Like `ChildProcess::wait_or_end`, for a child that the caller has started by itself.
 pub fn wait_or_kill(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
     let status = wait_within(child, limit)?;
     if status.is_none() {

@@ -1,6 +1,6 @@
 //! Explains violations to a reader who does not know the checker.
 //!
-//! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
+//! The terminal, the report and the exports all show the same `Explanation`. `register`, `collections` and
 //! `other_key` recognise common violations by their operations, `last_state` finds where the proof of a register
 //! starts, and `confirmed` proves an answer of a counter, a set or a string wrong from such a state. `rivals` finds answers of which either may be wrong. `kinds` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
