@@ -342,12 +342,13 @@ fn no_catch_all_modules() {
     }
 }
 
-/// The parts of some folders. Each may use only those before it, so they form no circle.
-const PARTS: [(&str, &[&str]); 3] = [
-    ("harness/reader/src", &["verdicts", "output", "commands"]),
-    ("harness/src/campaigns", &["batch", "nights", "runs", "shrinking"]),
+/// A folder, its module in imports, and its parts. A part may use only the parts before it, so they form no circle.
+const PARTS: [(&str, &str, &[&str]); 3] = [
+    ("harness/reader/src", "crate", &["verdicts", "output", "commands"]),
+    ("harness/src/campaigns", "campaigns", &["batch", "nights", "runs", "shrinking"]),
     (
         "harness/src",
+        "crate",
         &[
             "migrate",
             "engine",
@@ -365,7 +366,7 @@ const PARTS: [(&str, &[&str]); 3] = [
 
 #[test]
 fn the_parts_of_the_program_depend_in_one_direction() {
-    for (name, parts) in PARTS {
+    for (name, parent, parts) in PARTS {
         let entries = fs::read_dir(root().join(name)).expect("the sources").flatten();
         for entry in entries.map(|entry| entry.file_name().to_string_lossy().into_owned()) {
             let is_known = [parts, &["lib.rs", "main.rs", "mod.rs", "systems.rs"]]
@@ -375,12 +376,10 @@ fn the_parts_of_the_program_depend_in_one_direction() {
         }
 
         for (index, part) in parts.iter().enumerate() {
-            let parent = if name.ends_with("campaigns") { "campaigns" } else { "crate" };
-            let later = parts[index + 1..].iter().map(|module| format!("{parent}::{module}"));
-            let later = Vec::from_iter(later);
-            let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
             // A grouped import would hide the name of a part.
-            words.extend(["crate::{", "campaigns::{"]);
+            let later = parts[index + 1..].iter().chain(&["{"]);
+            let imports = Vec::from_iter(later.map(|module| format!("{parent}::{module}")));
+            let words = Vec::from_iter(imports.iter().map(String::as_str));
             let why = format!("`{part}` may only use the parts before it in {parts:?}");
             forbid(&format!("{name}/{part}"), &words, &[], &why);
         }
