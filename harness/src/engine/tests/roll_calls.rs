@@ -72,6 +72,31 @@ fn the_nodes_are_needed_between_a_long_absence_and_the_next_restart() {
     assert!(first.is_some_and(is_roll_call), "{first:?}");
 }
 
+/// After the long absence, a whole roll call is due anyway. The shorter ones show the rule itself.
+#[test]
+fn the_nodes_are_needed_between_any_absence_and_the_next_restart() {
+    let run = Simulation::of_file(&format!("{KEYS}durable = true"))
+        .run("--faults partition,kill --time 8m --rate 10");
+    let rounds = moments::read(&run.folder).unwrap().unwrap().rounds;
+    let is_absence = |entry: &faults::Entry| entry.duration > SECOND;
+
+    let mut absences = 0;
+    let mut is_owed = false;
+    // Near the end, the time may not suffice.
+    for round in &rounds[..rounds.len() * 3 / 4] {
+        if round.name == faults::Round::ROLL_CALL {
+            is_owed = false;
+        } else if round.name != faults::Round::FAILOVER {
+            assert!(!is_owed || !round.schedule.classes().contains(&"kill"), "{round:?}");
+            if round.schedule.entries.iter().any(is_absence) {
+                absences += 1;
+                is_owed = true;
+            }
+        }
+    }
+    assert!(absences > 5, "only {absences} absences were tried");
+}
+
 #[test]
 fn a_run_of_a_minute_has_a_long_absence_beside_other_faults() {
     let run = Simulation::of_file(&format!("{KEYS}durable = true"))
