@@ -6,7 +6,7 @@ use std::pin::Pin;
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A boxed future that fails if the environment does.
-pub(crate) type TryFuture<'a, T> = BoxFuture<'a, Result<T, EnvironmentError>>;
+pub type TryFuture<'a, T> = BoxFuture<'a, Result<T, EnvironmentError>>;
 
 /// An error from the environment while carrying out a fault's request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

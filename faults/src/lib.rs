@@ -3,9 +3,7 @@
 //! A [`Schedule`] says what goes wrong and when. It is a plain value, written by hand or drawn during the run as
 //! [`Round`]s. The [`Nemesis`] plays a schedule against an [`Environment`],
 //! which is everything that a [`Fault`] can access. It writes a [`Receipt`] for each fault: what was
-//! requested, what took effect, how that is known, and when it was healed. Network faults act on
-//! the [`packets::PacketNetwork`] or the [`Proxies`], one of which carries all traffic of a run.
-//! Faults of single messages are handled by [`message::Relays`] in front of the proxies. A
+//! requested, what took effect, how that is known, and when it was healed. A
 //! [`Round`] is a short schedule that begins when the cluster has recovered from the previous one.
 //!
 //! Terms: a fault is *injected* and *healed*. A *class* is a kind of fault (`partition`, `kill`, `pause`, …). A
@@ -22,32 +20,20 @@
 //! | `nemesis` | the player of schedules and rounds, and the generator of rounds |
 //! | `environment` | the interface to the system under test |
 //! | [`migrate`] | the conversion of data that earlier releases stored |
-//! | `network`, [`packets`], [`proxy`], [`netns`], [`message`], [`disk`], [`clock`] | the mechanisms from which an environment is built |
+//! | `network`, [`message`], [`disk`], [`clock`] | the values that networks, disks and clocks are told |
 //!
-//! The nemesis and the mechanisms need Linux, and are in the default feature `mechanisms`. The rest is enough to read the
-//! schedules and receipts of a run.
+//! The code that breaks a real network, disk or clock needs Linux, and is in the crate `mechanisms`.
 //!
 //! Invariants, each covered by a test:
 //! - a run tests every class that it has time for, and records its rounds;
 //! - a drawn schedule never asks for more than the system claims to survive;
-//! - a network plan takes effect on all links at once, and nothing crosses a held link afterwards;
-//! - held bytes are delivered exactly once and in order, or their connection is reset;
 //! - every injected fault is healed, even if the nemesis is stopped, fails or is dropped;
 //! - a fault counts only if its receipt shows that it had an effect.
 
-#![cfg_attr(
-    not(feature = "mechanisms"),
-    allow(
-        dead_code,
-        unused_imports,
-        unreachable_pub,
-        reason = "the nemesis uses much of the rest"
-    )
-)]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod class_name;
-mod classes;
+pub mod classes;
 pub mod clock;
 pub mod disk;
 mod entry;
@@ -57,16 +43,9 @@ mod fault;
 mod join;
 pub mod message;
 pub mod migrate;
-mod moments;
-#[cfg(feature = "mechanisms")]
+pub mod moments;
 mod nemesis;
-#[cfg(feature = "mechanisms")]
-pub mod netns;
 mod network;
-#[cfg(feature = "mechanisms")]
-pub mod packets;
-#[cfg(feature = "mechanisms")]
-pub mod proxy;
 mod random;
 mod schedule;
 mod target;
@@ -81,19 +60,19 @@ pub use environment::{
 };
 pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
-pub use error::{BoxFuture, EnvironmentError};
+pub use environment::{Disturbance, PacketCounts, Packets};
+pub use error::{BoxFuture, EnvironmentError, TryFuture};
 pub use fault::{Budget, Capability, Claim, Class, Context, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
+pub use moments::names::{matches, path_kind};
 pub use moments::{Aim, Catalog, Growth, Moment, MomentLog};
-#[cfg(feature = "mechanisms")]
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
 pub use network::link::{
-    ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkRule, NetworkPlan,
+    ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkMode, LinkRule,
+    NetworkPlan,
 };
-pub use network::pace::{AcceptPolicy, Pace, SLOT};
+pub use network::pace::{AcceptPolicy, FlapPeriod, Pace, SLOT};
 pub use network::shape::PartitionShape;
-#[cfg(feature = "mechanisms")]
-pub use proxy::Proxies;
 pub use random::Random;
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;

@@ -7,9 +7,9 @@
 //! `nodes.addressing` to [`Addressing::OneAddress`], which lists the ports. The harness then gives each node an IP address
 //! of its own. `tests/it/testing/own.rs` has an example.
 
-pub use faults::netns::NamespaceHandle;
 pub use faults::{Budget, Capability};
 pub use history::NodeId;
+pub use mechanisms::netns::NamespaceHandle;
 pub use records::values::exit::Failure;
 pub use systems::{
     Addressing, ClientObservers, ClientSettings, Installation, NodeAddresses, NodeCommand,

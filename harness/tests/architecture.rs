@@ -8,11 +8,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const FOLDERS: [&str; 5] = ["checker", "cluster", "faults", "harness", "workloads"];
-const CRATES: [&str; 13] = [
+const CRATES: &[&str] = &[
     "checker/history",
     "checker",
     "workloads",
     "faults",
+    "faults/mechanisms",
     "cluster",
     "harness/records",
     "harness/recording",
@@ -132,7 +133,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
         "the harness knows its cluster as bytes on a socket; go through `systems`",
     );
 
-    for folder in ["checker/history", "checker", "workloads", "faults"] {
+    for folder in ["checker/history", "checker", "workloads", "faults", "faults/mechanisms"] {
         let path = root().join(folder).join("Cargo.toml");
         let manifest = fs::read_to_string(path).expect("a crate has a manifest");
         for name in ["cluster", "harness"] {
@@ -156,6 +157,13 @@ fn the_shipped_cluster_does_not_link_the_checker() {
     for name in ["stateright", "checker", "history", "workloads", "faults"] {
         assert!(!normal.contains(name), "cluster is an island; `{name}` is a normal dependency");
     }
+}
+
+#[test]
+fn the_mechanisms_know_no_scheduler() {
+    let words =
+        ["Nemesis", "Schedule", "Round", "Receipt", "faults::Entry", "registry", "class_name"];
+    forbid("faults/mechanisms/src", &words, &[], "a mechanism only does what it is told");
 }
 
 #[test]
@@ -284,9 +292,7 @@ fn classes_of_faults_are_named_by_constants() {
 
 #[test]
 fn libraries_never_exit() {
-    for folder in
-        ["checker/history/src", "checker/src", "workloads/src", "faults/src", "cluster/src"]
-    {
+    for folder in ["checker/history/src", "checker/src", "workloads/src", "faults", "cluster/src"] {
         forbid(folder, &["process::exit"], &[], "a library returns an error; main maps it");
     }
 }

@@ -1,49 +1,16 @@
-//! A disk that can fail: a user-space file system under the data folder of each node.
+//! The interface to the disks of the nodes: commands, replies and counters.
 //!
-//! | module | what it is |
-//! |---|---|
-//! | [`model`] | the file system as a value: what is live, what is durable, and what a power loss leaves |
-//! | `fuse` | the kernel's requests: their bytes, and what they do to the model |
-//! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
-//! | `states` | what a power loss at a moment would have left |
-//! | `limitation` | where a disk can differ from a real one |
-//! | `confined` | the only way to remove, replace or damage a real file |
-//! | [`listener`] | how a disk learns of `sync` and `syncfs` |
-//! | [`namespace`] | private mounts that end with their processes |
-//!
-//! Each mount has one thread, which serves both the kernel and the harness and needs no locks. To delay a reply, the
-//! thread queues the request and continues with other requests. The content is kept in memory, up to the capacity of
-//! the mount. The disks test what a program makes durable, not how fast it writes.
-//!
-//! The module implements the FUSE protocol itself instead of using a crate. To release killed
-//! processes from a hung disk, the module must control every single reply, and the libraries do not
-//! offer that.
-//!
-//! The kernel itself checks permissions and handles file locks. It turns `O_SYNC`, `O_DSYNC`, `msync` and
-//! `copy_file_range` into reads, writes and syncs.
+//! `limitation` says where a simulated disk can differ from a real one. `confined` is the only way to remove, replace or
+//! damage a real file.
 
 mod confined;
-#[cfg(feature = "mechanisms")]
-mod fuse;
 mod limitation;
-#[cfg(feature = "mechanisms")]
-pub mod listener;
-#[cfg(feature = "mechanisms")]
-pub mod model;
-#[cfg(feature = "mechanisms")]
-pub mod mount;
-#[cfg(feature = "mechanisms")]
-pub mod namespace;
-#[cfg(feature = "mechanisms")]
-mod states;
 
 use crate::error::TryFuture;
 use crate::moments::Moment;
 pub use confined::Confined;
 use history::NodeId;
 pub use limitation::Limitation;
-#[cfg(feature = "mechanisms")]
-pub use model::image::{Image, data_ranges};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -152,11 +119,11 @@ pub struct LostData {
 
 /// The paths of the files that a power loss changed. A file can be in both lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LostFiles {
+pub struct LostFiles {
     /// The files that lost unsynced bytes.
-    pub(crate) data: Vec<String>,
+    pub data: Vec<String>,
     /// The files whose creation or rename was undone.
-    pub(crate) names: Vec<String>,
+    pub names: Vec<String>,
 }
 
 /// The reply of a disk to a command.
@@ -247,7 +214,7 @@ pub struct Sightings {
     pub limitations: BTreeMap<Limitation, Duration>,
     /// The reply to [`WatchCommand::LostFiles`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lost_files: Option<LostFiles>,
+    pub lost_files: Option<LostFiles>,
 }
 
 /// A command about crash states.

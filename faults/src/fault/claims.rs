@@ -3,13 +3,10 @@
 //! Each fault needs some access to the system ([`Capability`]) and disables a part of the system
 //! ([`Load`]). A system declares which capabilities it grants, and a [`Budget`] of what it survives. A
 //! schedule that exceeds the budget is refused: even a correct system may fail under it, so a
-//! violation would prove nothing. Requirements on the *machine* are checked by the fault itself
-//! ([`Capability::check_prerequisites`]).
+//! violation would prove nothing. The crate `mechanisms` checks what the *machine* must provide.
 
 use super::Class;
 use serde::{Deserialize, Serialize};
-
-pub(crate) const DISK_NEEDS: &str = "FUSE and a mount namespace";
 
 /// Access to the system that a fault needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -62,23 +59,7 @@ impl Capability {
     /// special.
     #[must_use]
     pub fn needs(self) -> Option<&'static str> {
-        (self == Self::Disk).then_some(DISK_NEEDS)
-    }
-
-    /// Checks whether this machine provides what the capability needs (see [`Capability::needs`]).
-    ///
-    /// # Errors
-    /// Says what is missing and how to fix it, as a sentence fragment.
-    pub fn check_prerequisites(self) -> Result<(), String> {
-        match self {
-            #[cfg(feature = "mechanisms")]
-            Self::Disk => crate::disk::namespace::probe(),
-            #[cfg(feature = "mechanisms")]
-            Self::Clock => crate::clock::probe(),
-            #[cfg(not(feature = "mechanisms"))]
-            Self::Disk | Self::Clock => Err("this program was built without them".to_owned()),
-            _ => Ok(()),
-        }
+        (self == Self::Disk).then_some("FUSE and a mount namespace")
     }
 }
 

@@ -9,7 +9,6 @@ mod context;
 mod kinds;
 mod plans;
 
-pub(crate) use claims::DISK_NEEDS;
 pub use claims::{Budget, Capability, Load};
 pub use class::{Claim, Class};
 pub use context::Context;

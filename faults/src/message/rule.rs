@@ -60,7 +60,7 @@ impl MessageRule {
     }
 
     /// Returns the fate of message `number` on `link`. It depends only on the rule and these arguments.
-    pub(super) fn fate(&self, seed: u64, link: Link, number: u64) -> MessageFate {
+    pub fn fate(&self, seed: u64, link: Link, number: u64) -> MessageFate {
         let mut random = stream(seed, link, number & !REPLY_BIT);
         let drop = happens(&mut random, self.drop_request);
         let duplicate = happens(&mut random, self.duplicate);
@@ -69,13 +69,13 @@ impl MessageRule {
     }
 
     /// Returns whether reply `number` on `link` is lost.
-    pub(super) fn loses_reply(&self, seed: u64, link: Link, number: u64) -> bool {
+    pub fn loses_reply(&self, seed: u64, link: Link, number: u64) -> bool {
         happens(&mut stream(seed, link, number | REPLY_BIT), self.drop_reply)
     }
 }
 
 /// Returns the random stream for one message.
-pub(super) fn stream(seed: u64, link: Link, number: u64) -> Random {
+pub fn stream(seed: u64, link: Link, number: u64) -> Random {
     let pair = u64::from(link.from.0) << 32 | u64::from(link.to.0);
     // Multiplying by 2^64 divided by the golden ratio spreads the pair over all bits.
     Random::new(seed ^ pair.wrapping_mul(0x9E37_79B9_7F4A_7C15), number)
@@ -88,10 +88,13 @@ fn happens(random: &mut Random, probability: f64) -> bool {
 
 /// What happens to one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct MessageFate {
-    pub(super) drop: bool,
-    pub(super) duplicate: bool,
-    pub(super) delay: Duration,
+pub struct MessageFate {
+    /// Whether it is lost.
+    pub drop: bool,
+    /// Whether it is sent twice.
+    pub duplicate: bool,
+    /// How long it is kept back.
+    pub delay: Duration,
 }
 
 /// Counters of what happened to messages. They are updated when a message is actually affected, not when its fate is

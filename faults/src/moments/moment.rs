@@ -58,7 +58,7 @@ impl Moment {
 
     /// Returns the *step* that the node has just made: the disk operation before the moment, or else its name. The
     /// moments after one operation leave much the same files, and differ by the chance meetings of threads.
-    pub(crate) fn step(&self) -> String {
+    pub fn step(&self) -> String {
         match self {
             Self::Between(Some(after), _) => after.clone(),
             other => other.to_string(),
@@ -66,7 +66,7 @@ impl Moment {
     }
 
     /// Returns whether the node has just created, resized, renamed or removed a file.
-    pub(crate) fn follows_layout_change(&self) -> bool {
+    pub fn follows_layout_change(&self) -> bool {
         let Self::Between(Some(after), _) = self else { return false };
         let (verb, _) = first_word(after);
         !matches!(verb, "write" | "sync")

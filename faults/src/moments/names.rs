@@ -38,7 +38,7 @@ fn is_random(word: &str) -> bool {
 }
 
 /// Returns a path with `N` in place of each number or id: `snap/0a1f-17.tmp` becomes `snap/N.tmp`.
-pub(crate) fn path_kind(path: &str) -> String {
+pub fn path_kind(path: &str) -> String {
     let mut kind = String::new();
     let mut rest = path;
     while let Some(first) = rest.chars().next() {
@@ -115,7 +115,7 @@ fn first_words<'a>(words: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Returns whether the whole text matches a pattern in which `*` stands for any characters.
-pub(crate) fn matches(pattern: &str, text: &str) -> bool {
+pub fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
     let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));

@@ -4,7 +4,7 @@
 //! between the two, whichever of them dialled it. A node that is cut off can therefore neither be reached nor
 //! reach others, and a one-way cut does not depend on which node connected first.
 //!
-//! Everything here is a plain value. The [`Proxies`](crate::proxy::Proxies) put a plan into effect.
+//! Everything here is a plain value. A [`Network`](crate::Network) puts a plan into effect.
 
 use crate::network::pace::{AcceptPolicy, Distribution, FlapPeriod, Pace};
 use history::NodeId;

@@ -153,7 +153,7 @@ pub struct FlapPeriod {
 impl FlapPeriod {
     /// Returns whether the link is held at this offset from the start, and the offset of the next transition.
     #[must_use]
-    pub(crate) fn at(&self, since: Duration) -> (bool, Duration) {
+    pub fn at(&self, since: Duration) -> (bool, Duration) {
         let least = Duration::from_millis(1);
         let held = self.held.max(least).as_nanos();
         let free = self.free.max(least).as_nanos();

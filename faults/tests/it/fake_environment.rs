@@ -228,7 +228,7 @@ impl Network for FakeEnvironment {
         })
     }
 
-    fn packets(&self) -> Option<&dyn faults::packets::Packets> {
+    fn packets(&self) -> Option<&dyn faults::Packets> {
         Some(self.machines.as_ref()?)
     }
 

@@ -1,8 +1,10 @@
 //! Packets, clocks and processors on which every fault has an effect.
 
 use faults::clock::{ClockReading, Skew};
-use faults::packets::{Disturbance, PacketCounts, Packets};
-use faults::{BoxFuture, Clocks, CpuShare, EnvironmentError, Link, ProcessUsage, Processors};
+use faults::{
+    BoxFuture, Clocks, CpuShare, Disturbance, EnvironmentError, Link, PacketCounts, Packets,
+    ProcessUsage, Processors,
+};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;

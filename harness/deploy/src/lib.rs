@@ -58,8 +58,7 @@ pub mod traffic;
 
 pub use environment::{RealEnvironment, RunObserver};
 pub use error::DeployError;
-pub use launcher::HostRecord;
-pub use launcher::disk_server;
+pub use launcher::{HostRecord, disk_server};
 pub use logs::{Panic, ProtocolReport};
 pub use node_process::NodeProcess;
 pub(crate) use process_log::EventListener;
@@ -68,15 +67,14 @@ pub use records::deployment::DeploymentRecord;
 pub use reports::crashes::PanicSearch;
 pub use reports::kills::KillWatch;
 pub use settings::{Clock, NodePaths, Settings};
-pub use starting::READY_LIMIT;
-pub use starting::mounts;
 pub use starting::sandbox::{Sandbox, SandboxServer};
+pub use starting::{READY_LIMIT, mounts};
 pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 
-use faults::netns::NamespaceHandle;
 use history::NodeId;
 use launcher::{LaunchError, Launcher, NodeSignal};
+use mechanisms::netns::NamespaceHandle;
 use parking_lot::Mutex;
 use process_log::ProcessLog;
 use recording::recorder::RunClock;

@@ -1,7 +1,7 @@
 //! What a deployment is started from.
 
-use faults::message::calls::CallWatch;
 use history::{Nanos, NodeId};
+use mechanisms::message::calls::CallWatch;
 use recording::recorder::RunClock;
 use records::RunFolder;
 use records::values::secrets::Secret;

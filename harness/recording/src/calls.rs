@@ -1,7 +1,8 @@
 //! Writes `calls.jsonl`: the calls between the nodes of a system with `grpc_peers`.
 
 use super::recorder::{JsonLines, RunClock};
-use faults::message::calls::{CallWatch, RaftLayout};
+use faults::message::calls::RaftLayout;
+use mechanisms::message::calls::CallWatch;
 use records::calls::{CallRecord, CallsHeader};
 use records::{ResultsError, RunFolder};
 use std::sync::Arc;

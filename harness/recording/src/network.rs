@@ -1,7 +1,7 @@
 //! The traffic of each link, as `network.json` has it.
 
-use faults::packets::{Bucket, LinkTraffic, host_name};
 use history::Nanos;
+use mechanisms::packets::{Bucket, LinkTraffic, host_name};
 use serde_json::{Value, json};
 
 /// Returns the traffic on the run's clock, which reads `now`. Times are in nanoseconds.

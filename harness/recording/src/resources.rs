@@ -2,8 +2,8 @@
 //!
 //! Only the kernel's counters are read, so a disk that hangs cannot block a sample.
 
-use faults::clock::process_tree;
 use history::NodeId;
+use mechanisms::clock::process_tree;
 use records::growth::{Growth, Resource};
 use std::collections::BTreeMap;
 use std::fs;

@@ -50,39 +50,36 @@ mod selection;
 mod status;
 mod workplace;
 
-pub use administrator::{Administrator, AdministratorView, Change};
-pub use administrator::{HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader};
+pub use administrator::{
+    Administrator, AdministratorView, Change, HandoverError, HandoverRequest, NodeShards,
+    ShardCalls, ShardReader,
+};
 pub(crate) use backups::TryBackup;
 pub use backups::{BackupTrial, RestoredState};
 pub use bugs::{BugCount, SeededBug};
 pub use catalog::Catalog;
 pub use claims::{FaultProfile, Recovery};
 pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
-pub use clients::PROGRAMS;
-pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
-pub use clients::{SetUp, SetUpError};
+pub use clients::{ClientProfile, ClientSettings, Isolation, PROGRAMS, Route, SetUp, SetUpError};
 pub use companion::Companion;
 pub use connector::Connector;
 pub use described::{Lifecycle, NodeFile, RepeatSchedule, RetriedCommand, is_file};
 pub use nodes::{
-    Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
-    NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
+    Addressing, FixedAddresses, INCARNATIONS, KindProfile, Layers, NodeAddresses, NodeCommand,
+    NodeProfile, NodeSettings, NodeSpec, NodeVariant, OWN_PROGRAM, Ports, ProtocolMarks, READY_FD,
+    Timing,
 };
-pub use nodes::{KindProfile, Layers, NodeVariant, OWN_PROGRAM, Ports};
 pub use process::{Background, CommandOutput, call};
-pub use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
-pub use profile::{Installation, Profile, Setting, Side};
+pub use profile::{Choice, Installation, OwnCommand, OwnPrograms, Profile, Scaling, Setting, Side};
 pub use records::Role;
 pub use records::plan::workload::RESTORE_WORKLOADS;
-pub use selection::Selection;
-pub use selection::SharedSystem;
-pub use status::NoProbe;
-pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
+pub use selection::{Selection, SharedSystem};
+pub use status::{NoProbe, NodeStatus, Probe, RaftState, ReplicaState};
 pub use workplace::{Account, Workplace};
 
-use faults::netns::NamespaceHandle;
 use faults::{Budget, NodeKind};
 use history::NodeId;
+use mechanisms::netns::NamespaceHandle;
 use records::values::exit::Failure;
 use records::values::secrets::{Secret, Secrets};
 use std::any::Any;

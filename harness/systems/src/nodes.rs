@@ -2,8 +2,8 @@
 
 use super::Lifecycle;
 use super::compose::Project;
-use faults::netns::NamespaceHandle;
 use history::NodeId;
+use mechanisms::netns::NamespaceHandle;
 pub use records::deployment::NodeAddresses;
 use records::messages::Format;
 pub use records::plan::{KindProfile, NodeVariant, Ports};

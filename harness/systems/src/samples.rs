@@ -3,8 +3,8 @@
 use crate::{
     Catalog, ClientNotes, ClientSettings, Finding, NodeSettings, NodeSpec, RepeatSchedule, Route,
 };
-use faults::netns;
 use history::NodeId;
+use mechanisms::netns;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;

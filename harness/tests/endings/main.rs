@@ -84,7 +84,7 @@ const RUN: &str = "run --system store.toml --clients 1 --rate 20 --seed 1 --fail
 
 #[test]
 fn the_way_to_start_a_server_does_not_change_how_its_end_is_judged() {
-    if let Err(why) = faults::netns::probe() {
+    if let Err(why) = mechanisms::netns::probe() {
         return say(&format!("skipped: {why}"));
     }
 

@@ -136,7 +136,7 @@ impl Place {
     /// Runs `harness` with `words` as its arguments, while the kernel forbids network namespaces.
     pub(crate) fn harness_without_namespaces(&self, words: &str) -> Left {
         let mut command = self.command(words);
-        if faults::netns::probe().is_ok() {
+        if mechanisms::netns::probe().is_ok() {
             forbid_namespaces(&mut command);
         }
         Left::of(command.output().unwrap())

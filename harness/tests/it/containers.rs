@@ -173,7 +173,7 @@ fn nothing_is_left_after_sigkill_with_a_paused_container_on_a_simulated_disk() {
     let Some(fixture) = Fixture::new("", "[first]") else { return };
     let mut schedule =
         "[[entry]]\nat = '100ms'\nfault = 'pause'\ntarget = 'n1'\nfor = '200s'\n".to_owned();
-    let has_disks = faults::disk::namespace::probe().is_ok();
+    let has_disks = mechanisms::disk::namespace::probe().is_ok();
     if has_disks {
         schedule += "[[entry]]\nat = '250s'\nfault = 'power-loss'\ntarget = 'n1'\nfor = '1s'\n";
         schedule += "how = { slow_ms = 0, torn = 'nothing' }\n";

@@ -3,7 +3,7 @@
 use crate::command::{Left, Place, side_by_side};
 use crate::skip::{has_disks, has_root, say};
 use crate::wait::comes_true;
-use faults::disk::namespace::IdMaps;
+use mechanisms::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use serde_json::{Value, json};
 use std::path::Path;

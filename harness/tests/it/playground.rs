@@ -3,8 +3,8 @@
 use crate::command::{Left, Place, processes_of};
 use crate::skip::has_namespaces;
 use crate::wait::{PATIENCE, comes_true};
-use faults::netns::Namespaces;
 use history::NodeId;
+use mechanisms::netns::Namespaces;
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;

@@ -29,19 +29,19 @@ pub(crate) fn has_program(name: &str) -> bool {
 
 /// Returns whether network namespaces are available. If not, reports that the test is skipped.
 pub(crate) fn has_namespaces() -> bool {
-    faults::netns::probe().inspect_err(|why| say(&format!("skipped: {why}"))).is_ok()
+    mechanisms::netns::probe().inspect_err(|why| say(&format!("skipped: {why}"))).is_ok()
 }
 
 /// Returns whether this machine allows clock faults. If not, reports that the test is skipped.
 pub(crate) fn has_clocks() -> bool {
-    let prerequisites = faults::Capability::Clock.check_prerequisites();
+    let prerequisites = mechanisms::check_machine(faults::Capability::Clock);
     prerequisites.inspect_err(|why| say(&format!("skipped: {why}"))).is_ok()
 }
 
 /// Returns whether disks can be mounted here. If not, reports that the test is skipped.
 pub(crate) fn has_disks() -> bool {
     // Some distributions let only root open `/dev/fuse`.
-    faults::disk::namespace::probe().inspect_err(|why| skip_without("root", why)).is_ok()
+    mechanisms::disk::namespace::probe().inspect_err(|why| skip_without("root", why)).is_ok()
 }
 
 /// Returns whether the kernel tells the status of a process that its parent has reaped. If not, says so.

@@ -38,10 +38,10 @@ pub(super) mod protocol;
 mod replica;
 mod version;
 
-use faults::class_name;
 use faults::disk::Promises;
-use faults::{Budget, Capability, Member, netns};
+use faults::{Budget, Capability, Member, class_name};
 use history::NodeId;
+use mechanisms::netns;
 use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -7,8 +7,8 @@ use super::api::{
     self, Login, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
 };
 use super::{maintenance, replica};
-use faults::{netns, proxy};
 use history::NodeId;
+use mechanisms::{netns, proxy};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! `/dev/shm`, which end with its last process. Where the kernel forbids namespaces, the server removes the memory at
 //! its next start or when it stops. Memory then leaks only if the harness is killed.
 
-use faults::disk::namespace::IdMaps;
+use mechanisms::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;

@@ -34,7 +34,8 @@ pub mod shards;
 pub mod simulate;
 
 use cluster::bug::{Bug, LayerBug};
-use faults::{Budget, Capability, Member, netns};
+use faults::{Budget, Capability, Member};
+use mechanisms::netns;
 use recording::ring;
 use records::messages::Format;
 use records::values::exit::Failure;

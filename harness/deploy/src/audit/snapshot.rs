@@ -7,8 +7,8 @@
 
 use super::NodeProcess;
 use super::table::{self, SocketEntry};
-use faults::netns::Namespaces;
 use history::NodeId;
+use mechanisms::netns::Namespaces;
 use nix::sys::stat::{fstat, stat};
 use recording::ProcessStat;
 use std::collections::{BTreeMap, BTreeSet};
@@ -397,8 +397,8 @@ mod tests {
     use super::{
         all_processes, find_node_processes, has_ended, network_of, sockets, sockets_of, table_of,
     };
-    use faults::netns::{self, Namespaces};
     use history::NodeId;
+    use mechanisms::netns::{self, Namespaces};
     use nix::sys::signal::{Signal, kill};
     use nix::unistd::Pid;
     use std::collections::{BTreeMap, BTreeSet};

@@ -118,7 +118,9 @@ impl Inspected {
     /// reused, or be one of another machine, so it counts only while its control group names the container.
     pub(super) fn processes(&self) -> Vec<i32> {
         match std::fs::read_to_string(format!("/proc/{}/cgroup", self.state.pid)) {
-            Ok(groups) if groups.contains(&self.id) => faults::clock::process_tree(self.state.pid),
+            Ok(groups) if groups.contains(&self.id) => {
+                mechanisms::clock::process_tree(self.state.pid)
+            }
             _ => Vec::new(),
         }
     }

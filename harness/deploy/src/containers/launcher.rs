@@ -18,9 +18,9 @@ use crate::launcher::{
 use crate::supervisor::{Spawn, evidence};
 use crate::{DeployError, KILL_LIMIT, NodeProcess};
 use faults::disk::Confined;
-use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
+use mechanisms::netns::Namespaces;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,7 +1,7 @@
 //! The addresses and names of a run's containers. A container keeps its addresses for the whole run.
 
 use super::subnets;
-use faults::packets::Subnet;
+use mechanisms::packets::Subnet;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

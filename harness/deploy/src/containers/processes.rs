@@ -2,8 +2,8 @@
 
 use super::docker::Docker;
 use crate::launcher::NodeClocks;
-use faults::clock::process_tree;
 use history::NodeId;
+use mechanisms::clock::process_tree;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;

@@ -1,7 +1,7 @@
 //! Chooses subnets that no route of the machine, no network of the engine and no other run uses.
 
 use super::docker::Docker;
-use faults::packets::Subnet;
+use mechanisms::packets::Subnet;
 use std::net::Ipv4Addr;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};

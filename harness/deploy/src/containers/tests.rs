@@ -1,6 +1,5 @@
 //! Tests without an engine. Where `docker` is called, a script stands in for it.
 
-use super::container;
 use super::docker::{ContainerState, Docker, Health, RestartPolicy};
 use super::hooks::Hooks;
 use super::labels::Owner;
@@ -10,12 +9,12 @@ use super::override_file::Override;
 use super::removal::{Kind, Leftover, Removal, leftovers};
 use super::startup::Startup;
 use super::supervision::ProjectSupervisor;
-use super::volumes;
+use super::{container, volumes};
 use crate::NodeProcess;
 use crate::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
 use crate::supervisor::Supervisor;
-use faults::packets::Subnet;
 use history::NodeId;
+use mechanisms::packets::Subnet;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::values::secrets::{Secret, Secrets};

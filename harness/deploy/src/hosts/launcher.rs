@@ -11,10 +11,10 @@ use crate::launcher::{
 use crate::{DeployError, HostRecord, NodeProcess, Settings};
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
-use faults::netns::Namespaces;
-use faults::packets::PacketNetwork;
 use faults::{Clocks, CommandCall, CpuShare, EnvironmentError, ProcessState, ProcessUsage};
 use history::NodeId;
+use mechanisms::netns::Namespaces;
+use mechanisms::packets::PacketNetwork;
 use recording::stall::Stalls;
 use records::values::exit::Failure;
 use serde::de::DeserializeOwned;

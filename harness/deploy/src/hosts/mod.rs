@@ -47,11 +47,10 @@ pub use protocol::HostFacts;
 pub use survey::survey;
 
 use super::launcher::{FileKind, OnWait};
-use super::traffic;
-use super::{Clock, DeployError, Deployment, Settings};
-use faults::packets::{Layout, PacketNetwork};
+use super::{Clock, DeployError, Deployment, Settings, traffic};
 use fleet::Fleet;
 use launcher::HostLauncher;
+use mechanisms::packets::{Layout, PacketNetwork};
 use protocol::{NodeRequest, Orders, Request};
 use records::values::exit::Failure;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};

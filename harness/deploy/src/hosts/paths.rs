@@ -6,7 +6,9 @@ use super::agent::PORTS;
 use super::fleet::Fleet;
 use super::protocol::{HOST_SILENCE_LIMIT, Request};
 use faults::EnvironmentError;
-use faults::packets::{MAIN_PART, OtherParts, PacketNetwork, PartReply, PartRequest, Reception};
+use mechanisms::packets::{
+    MAIN_PART, OtherParts, PacketNetwork, PartReply, PartRequest, Reception,
+};
 use records::values::exit::Failure;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;

@@ -1,8 +1,9 @@
 //! Gives each node its own clocks. The launcher only has to say which processes belong to a node after each start.
 
-use faults::clock::{ClockReading, NodeClock, Skew};
+use faults::clock::{ClockReading, Skew};
 use faults::{Clocks, EnvironmentError};
 use history::NodeId;
+use mechanisms::clock::NodeClock;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

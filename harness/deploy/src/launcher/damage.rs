@@ -3,8 +3,8 @@
 //! The place is always among the written data. Damage to the zeros of a preallocated file would test nothing.
 
 use faults::Random;
-use faults::disk::Confined;
-use faults::disk::{FlippedBit, TruncatedFile, data_ranges};
+use faults::disk::{Confined, FlippedBit, TruncatedFile};
+use mechanisms::disk::data_ranges;
 use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Result};
 use std::ops::Range;

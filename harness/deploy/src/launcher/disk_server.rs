@@ -12,8 +12,8 @@
 //! This process does not decide which faults happen to a disk. It only stores the data that nodes write.
 
 use faults::disk::Promises;
-use faults::disk::listener::{receive_descriptor, send_descriptor};
-use faults::disk::mount::Mount;
+use mechanisms::disk::listener::{receive_descriptor, send_descriptor};
+use mechanisms::disk::mount::Mount;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{getsockopt, sockopt};

@@ -18,11 +18,11 @@ use super::damage::{self, DamageScope, Place, Undo};
 use super::disk_server::{MountRequest, mount};
 use crate::settings::NodePaths;
 use crate::supervisor::Supervisor;
-use faults::disk::Confined;
 use faults::disk::{
-    DiskCommand, DiskReply, FlippedBit, Image, Promises, Sightings, TruncatedFile, WatchCommand,
+    Confined, DiskCommand, DiskReply, FlippedBit, Promises, Sightings, TruncatedFile, WatchCommand,
 };
 use history::NodeId;
+use mechanisms::disk::Image;
 use parking_lot::Mutex;
 use records::confine;
 use records::disks::CAPACITY_GIB;

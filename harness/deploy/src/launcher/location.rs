@@ -3,8 +3,8 @@
 use super::ExitStatus;
 use crate::assertions::{self, SDK_FILE, STOP_FAULTS_VARIABLE};
 use faults::disk::Confined;
-use faults::netns::NamespaceHandle;
 use history::NodeId;
+use mechanisms::netns::NamespaceHandle;
 use records::RunFolder;
 use std::path::PathBuf;
 use std::{fs, io};

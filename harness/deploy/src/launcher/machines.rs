@@ -1,8 +1,8 @@
 //! Gives the nodes of this machine their own boot ids and folders, and finds the paths that must stay visible to them.
 
 use crate::settings::NodePaths;
-use faults::netns::{Namespaces, VOLATILE_FOLDERS};
 use history::NodeId;
+use mechanisms::netns::{Namespaces, VOLATILE_FOLDERS};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{env, fs};

@@ -4,8 +4,8 @@
 //! volatile folders of its machine. It has process IDs and IPC objects of its own, because a data folder may name those
 //! of the live server. This guards against accidents, and not against a server that tries to escape.
 
-use faults::disk::namespace::IdMaps;
-use faults::netns::VOLATILE_FOLDERS;
+use mechanisms::disk::namespace::IdMaps;
+use mechanisms::netns::VOLATILE_FOLDERS;
 use nix::NixPath;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
@@ -71,7 +71,7 @@ fn continue_in_child() -> nix::Result<()> {
     let ForkResult::Parent { child } = (unsafe { fork() })? else { return Ok(()) };
     // The supervisor waits until every copy of the pipe that reports a failed exec is closed.
     // SAFETY: this process uses no descriptor from here on.
-    let _ = unsafe { faults::netns::descriptors::close_all_but(None) };
+    let _ = unsafe { mechanisms::netns::descriptors::close_all_but(None) };
     let code = loop {
         match wait() {
             Ok(WaitStatus::Exited(pid, code)) if pid == child => break code,

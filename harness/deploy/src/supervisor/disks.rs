@@ -7,8 +7,8 @@
 
 use super::child::{die_with_supervisor, own_name};
 use super::message::Spawn;
-use faults::disk::listener;
-use faults::disk::namespace::{IdMaps, keep_capabilities};
+use mechanisms::disk::listener;
+use mechanisms::disk::namespace::{IdMaps, keep_capabilities};
 use nix::sched::{CloneFlags, setns};
 use std::fs::File;
 use std::io::Result;

@@ -3,8 +3,8 @@
 
 use super::confinement::Confinement;
 use faults::CpuShare;
-use faults::netns::{HostNames, Machine};
 use history::NodeId;
+use mechanisms::netns::{HostNames, Machine};
 use records::values::exit_status::ExitStatus;
 use records::values::secrets::Secret;
 use serde::{Deserialize, Serialize};

@@ -47,8 +47,7 @@ mod workplace;
 
 pub(super) use inspection::ExitWatch;
 pub(super) use members::{SERVER_REPLACED, STATUS_LOST};
-pub(crate) use message::NamespacePaths;
-pub(crate) use message::Surroundings;
+pub(crate) use message::{NamespacePaths, Surroundings};
 pub use message::{NodeSignal, Spawn};
 pub use records::values::exit_status::ExitStatus;
 pub(super) use tree::NodeMarks;
@@ -174,7 +173,7 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
 
     // An inherited socket would be open in every node and look like a connection between nodes. The call needs only
     // `/proc`, which `is_socket` has just read.
-    let _ = faults::netns::descriptors::close_on_exec();
+    let _ = mechanisms::netns::descriptors::close_on_exec();
     if process::serve(socket, disks) {
         Ok(Exit::Valid)
     } else {

@@ -39,7 +39,7 @@ impl NodeMarks {
         let mut roots = children(Pid::from_raw(supervisor));
         let is_alive = roots.contains(&Pid::from_raw(leader));
         roots.retain(|pid| is_alive && (pid.as_raw() == leader || self.are_on(*pid)));
-        roots.into_iter().flat_map(|root| faults::clock::process_tree(root.as_raw())).collect()
+        roots.into_iter().flat_map(|root| mechanisms::clock::process_tree(root.as_raw())).collect()
     }
 
     /// Returns whether a process is in the node's network namespace or has its variable.

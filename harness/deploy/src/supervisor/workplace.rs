@@ -4,7 +4,7 @@
 //! node's own, an empty file system then covers that folder, and only the folders that the node needs appear in it,
 //! under their usual paths. No permission of the machine changes.
 
-use faults::disk::namespace::IdMaps;
+use mechanisms::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{self, Gid, Uid};

@@ -13,10 +13,10 @@ use super::forwarders::{ForwardTarget, Forwarders};
 use super::proxies::Proxies;
 use crate::error::DeployError;
 use crate::settings::Settings;
-use faults::netns;
-use faults::proxy::{AddressBlock, Callers};
 use faults::{Messages, Network};
 use history::NodeId;
+use mechanisms::netns;
+use mechanisms::proxy::{AddressBlock, Callers};
 use records::CallerStats;
 use std::collections::BTreeMap;
 use std::io;
@@ -54,7 +54,7 @@ impl FixedNetwork {
         let callers: Arc<dyn Callers> = finder.clone();
 
         let block = AddressBlock::reserve().map_err(refused)?;
-        let hub = faults::Proxies::start_shared(nodes, &block, peer_ports, &callers).map_err(|error| {
+        let hub = mechanisms::proxy::Proxies::start_shared(nodes, &block, peer_ports, &callers).map_err(|error| {
             let why =
                 "another program that listens at all addresses of this machine may be in the way";
             DeployError::Shared(format!("{error}; {why}"))

@@ -9,8 +9,8 @@
 //! connections; further ones wait to be accepted. Connecting to a node times out after
 //! [`CONNECT_LIMIT`]. Dropping [`Forwarders`] ends all connections.
 
-use faults::netns::Namespaces;
 use history::NodeId;
+use mechanisms::netns::Namespaces;
 use recording::OwnedThread;
 use std::collections::BTreeMap;
 use std::io;
@@ -185,8 +185,8 @@ async fn forward(
 #[cfg(test)]
 mod tests {
     use super::{CONNECT_LIMIT, ForwardTarget, Forwarders, MAX_CONNECTIONS};
-    use faults::netns::{self, Namespaces};
     use history::NodeId;
+    use mechanisms::netns::{self, Namespaces};
     use nix::poll::{PollFd, PollFlags, ppoll};
     use nix::sys::socket::{Backlog, SockaddrIn, bind, listen};
     use std::io::{ErrorKind, Read, Write};

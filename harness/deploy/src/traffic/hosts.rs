@@ -10,10 +10,10 @@ use super::packets::{AskListening, PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
 use crate::error::DeployError;
 use crate::settings::Settings;
-use faults::netns::Namespaces;
-use faults::packets::{PROBES, PacketNetwork};
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
+use mechanisms::netns::Namespaces;
+use mechanisms::packets::{PROBES, PacketNetwork};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -45,11 +45,12 @@ pub(crate) fn start(
         traffic.ask_listening = Some(is_listening);
         return Ok(Arc::new(traffic));
     }
-    let failed = |error: faults::proxy::ProxyError| DeployError::Hub(error.to_string());
+    let failed = |error: mechanisms::proxy::ProxyError| DeployError::Hub(error.to_string());
     let namespaces = network.namespaces();
-    let hub = faults::Proxies::start_on(namespaces, PROBES).map_err(failed)?;
+    let hub = mechanisms::proxy::Proxies::start_on(namespaces, PROBES).map_err(failed)?;
     let mut proxies = Proxies::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
-    proxies.probes = Some(faults::Proxies::start_for_clients(namespaces).map_err(failed)?);
+    proxies.probes =
+        Some(mechanisms::proxy::Proxies::start_for_clients(namespaces).map_err(failed)?);
     proxies.network = Some(network);
     Ok(Arc::new(proxies))
 }

@@ -33,10 +33,10 @@ pub use proxies::Proxies;
 
 use super::error::DeployError;
 use super::settings::Settings;
-use faults::netns::{NamespaceHandle, Namespaces};
-use faults::packets::PacketNetwork;
 use faults::{Messages, Network};
 use history::NodeId;
+use mechanisms::netns::{NamespaceHandle, Namespaces};
+use mechanisms::packets::PacketNetwork;
 use records::CallerStats;
 use std::any::Any;
 use std::net::SocketAddr;

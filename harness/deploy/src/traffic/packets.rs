@@ -12,14 +12,14 @@ use crate::error::DeployError;
 use crate::launcher::create_machines;
 use crate::settings::Settings;
 use faults::disk::Confined;
-use faults::message::Relays;
-use faults::netns::{NamespaceHandle, Namespaces};
-use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
 use faults::{
     AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Messages, Network, NetworkPlan,
-    PowerEffect, PowerStep,
+    Packets, PowerEffect, PowerStep,
 };
 use history::NodeId;
+use mechanisms::message::Relays;
+use mechanisms::netns::{NamespaceHandle, Namespaces};
+use mechanisms::packets::{CLIENTS, PacketNetwork, PacketTotals};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -106,7 +106,7 @@ impl PacketTraffic {
         let client_proxies = if profile.clients.is_program {
             None
         } else {
-            let hub = faults::Proxies::start_for_clients(namespaces)
+            let hub = mechanisms::proxy::Proxies::start_for_clients(namespaces)
                 .map_err(|error| DeployError::Hub(error.to_string()))?;
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
             Some(Proxies::new(hub, &nodes, settings)?)

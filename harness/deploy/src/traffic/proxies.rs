@@ -5,12 +5,12 @@
 use super::Traffic;
 use crate::error::DeployError;
 use crate::settings::Settings;
-use faults::message::Relays;
-use faults::netns::Namespaces;
-use faults::packets::PacketNetwork;
-use faults::proxy::Upstream;
 use faults::{Link, Messages, Network, NetworkPlan};
 use history::NodeId;
+use mechanisms::message::Relays;
+use mechanisms::netns::Namespaces;
+use mechanisms::packets::PacketNetwork;
+use mechanisms::proxy::Upstream;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +21,12 @@ const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);
 
 /// The proxies of a deployment.
 pub struct Proxies {
-    pub hub: faults::Proxies,
+    pub hub: mechanisms::proxy::Proxies,
     /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
     pub(crate) relays: Option<Relays>,
     /// The ports for probes, if they cannot dial the nodes. These ports never get a rule.
-    pub(super) probes: Option<faults::Proxies>,
+    pub(super) probes: Option<mechanisms::proxy::Proxies>,
     /// The packet network in which the proxies run, if any. It must outlive them.
     pub(super) network: Option<Arc<PacketNetwork>>,
 }
@@ -34,14 +34,14 @@ pub struct Proxies {
 impl Proxies {
     /// Starts proxies for nodes that are given a separate address for each peer.
     pub(super) fn for_pairs(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
-        let hub =
-            faults::Proxies::start(nodes).map_err(|error| DeployError::Hub(error.to_string()))?;
+        let hub = mechanisms::proxy::Proxies::start(nodes)
+            .map_err(|error| DeployError::Hub(error.to_string()))?;
         Self::new(hub, nodes, settings)
     }
 
     /// Adds the slow node and the relays that the settings ask for to a running hub.
     pub(super) fn new(
-        hub: faults::Proxies,
+        hub: mechanisms::proxy::Proxies,
         nodes: &[NodeId],
         settings: &Settings,
     ) -> Result<Self, DeployError> {
@@ -50,7 +50,7 @@ impl Proxies {
 
     /// Like [`new`](Self::new), for a hub whose ports for peers may be on a `host` of the packet network.
     pub(super) fn on(
-        hub: faults::Proxies,
+        hub: mechanisms::proxy::Proxies,
         host: Option<(&Namespaces, NodeId)>,
         nodes: &[NodeId],
         settings: &Settings,
@@ -106,7 +106,7 @@ pub(super) fn base_plan(nodes: &[NodeId], settings: &Settings) -> NetworkPlan {
 
 /// Sets the base network plan for the whole run. Uses its own runtime on a new thread, so it can be
 /// called from both sync and async code.
-fn slow_down(hub: &faults::Proxies, plan: NetworkPlan) -> Result<(), DeployError> {
+fn slow_down(hub: &mechanisms::proxy::Proxies, plan: NetworkPlan) -> Result<(), DeployError> {
     let ask = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
@@ -122,7 +122,7 @@ fn slow_down(hub: &faults::Proxies, plan: NetworkPlan) -> Result<(), DeployError
 
 /// Starts a relay in front of every port on which nodes reach each other.
 fn relays(
-    hub: &faults::Proxies,
+    hub: &mechanisms::proxy::Proxies,
     host: Option<(&Namespaces, NodeId)>,
     nodes: &[NodeId],
 ) -> Result<Relays, DeployError> {

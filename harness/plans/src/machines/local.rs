@@ -7,7 +7,7 @@
 //! process owns a connection.
 
 use deploy::{check_caller_search, containers};
-use faults::netns::{self, NamespaceError};
+use mechanisms::netns::{self, NamespaceError};
 use records::values::exit::Failure;
 use std::sync::LazyLock;
 use systems::{Addressing, System};
@@ -64,7 +64,7 @@ pub(crate) fn check_packets(system: &dyn System) -> Result<(), String> {
 
 /// Returns whether this machine allows the packet network. The probe takes some ten milliseconds, so it runs once.
 pub(crate) fn packets() -> &'static Result<(), NamespaceError> {
-    static PROBED: LazyLock<Result<(), NamespaceError>> = LazyLock::new(faults::packets::probe);
+    static PROBED: LazyLock<Result<(), NamespaceError>> = LazyLock::new(mechanisms::packets::probe);
     &PROBED
 }
 
@@ -93,7 +93,7 @@ fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>,
 #[cfg(test)]
 mod tests {
     use super::check_networks;
-    use faults::netns;
+    use mechanisms::netns;
     use nix::fcntl::{OFlag, open};
     use nix::sched::{CloneFlags, unshare};
     use nix::sys::stat::Mode;

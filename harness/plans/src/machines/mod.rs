@@ -218,7 +218,7 @@ impl Machines {
         }
 
         if self.hosts.is_empty() {
-            fault.class().power.check_prerequisites()?;
+            mechanisms::check_machine(fault.class().power)?;
             match fault.class().power {
                 Capability::Disk => local::check_disks(system)?,
                 Capability::Clock => local::check_clocks(system)?,

@@ -67,7 +67,7 @@ impl WaitMeter {
         let before = std::mem::take(&mut self.threads);
         let mut lost = 0;
         let mut longest = 0;
-        for pid in faults::clock::process_tree(own).iter().chain(others) {
+        for pid in mechanisms::clock::process_tree(own).iter().chain(others) {
             let totals = thread_waits(*pid);
             let mut process_wait = 0;
             for (id, total) in &totals {

@@ -86,7 +86,7 @@ pub(super) fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, Strin
 fn about_fault(fault: &dyn Fault) -> String {
     let mut about = fault.class().about.to_owned();
     if let Some(needs) = fault.class().power.needs() {
-        about.push_str(&match fault.class().power.check_prerequisites() {
+        about.push_str(&match mechanisms::check_machine(fault.class().power) {
             Ok(()) => format!(" [works on this machine; uses {needs}]"),
             Err(why) => format!(" [does not work on this machine: it needs {needs}; {why}]"),
         });

@@ -9,10 +9,9 @@ use crate::{
     Catalog, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
     NodeCommand, NodeSpec, PROGRAMS, Probe, Profile, Selection, Setting, System,
 };
-use faults::class_name;
-use faults::netns::NamespaceHandle;
-use faults::{Budget, Capability};
+use faults::{Budget, Capability, class_name};
 use history::NodeId;
+use mechanisms::netns::NamespaceHandle;
 use records::values::exit::Failure;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use super::template::{self, NodeList, Piece};
 use crate::NodeSpec;
-use faults::netns;
 use history::NodeId;
+use mechanisms::netns;
 use records::{node_work_folder, shared_folder};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -5,7 +5,7 @@
 
 use super::subreaper;
 use crate::NodeCommand;
-use faults::netns::NamespaceHandle;
+use mechanisms::netns::NamespaceHandle;
 use nix::sys::signal::Signal;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt;

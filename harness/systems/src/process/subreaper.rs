@@ -92,7 +92,7 @@ fn watch(program: Pid, success: Option<RawFd>) -> ! {
     // Close all pipes, because the harness and the readers of the program's output wait until every
     // copy is closed.
     // SAFETY: nothing in this process uses the closed descriptors.
-    let closed = unsafe { faults::netns::descriptors::close_all_but(success) };
+    let closed = unsafe { mechanisms::netns::descriptors::close_all_but(success) };
     let _ = set_name(c"subreaper");
 
     let ended = if closed.is_ok() { await_end(Some(program)) } else { None };

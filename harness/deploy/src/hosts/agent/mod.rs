@@ -85,7 +85,7 @@ fn serve(folder: &Path, load: LoadSystem) -> io::Result<()> {
     let cache = Cache::open(folder)?;
     let folder = RunFolder::at(folder);
     // If the capabilities cannot be gained, the survey says what the host lacks.
-    let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
+    let _ = mechanisms::disk::namespace::IdMaps::new().gain_capabilities();
 
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));

@@ -2,7 +2,6 @@
 
 use super::output::{Outbox, Tails};
 use super::{Reply, launched, reply, value};
-use crate::assertions;
 use crate::hosts::archive;
 use crate::hosts::protocol::{
     self, Audited, FromAgent, NodeRequest, Orders, PortableSpec, Refusal,
@@ -14,9 +13,9 @@ use crate::launcher::{
 use crate::supervisor::{Mounts, Supervisor};
 use crate::traffic::hosts::open_node_ports;
 use crate::traffic::{Forwarders, is_listening_in};
-use crate::{DeployError, NodePaths, NodeProcess};
-use faults::packets::PacketNetwork;
+use crate::{DeployError, NodePaths, NodeProcess, assertions};
 use history::NodeId;
+use mechanisms::packets::PacketNetwork;
 use parking_lot::Mutex;
 use records::RunFolder;
 use records::values::secrets::Secrets;

@@ -34,13 +34,13 @@ pub(super) fn survey(
     }
 
     let Installation { version, warning, .. } = system.check_side(Side::Nodes)?;
-    faults::packets::probe().map_err(|error| {
+    mechanisms::packets::probe().map_err(|error| {
         Failure::usage(format!("nodes need network namespaces, but {}", error.reason()))
             .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")
     })?;
 
     let obstacle = |fault: &&dyn Fault| {
-        Some((fault.name().to_owned(), fault.class().power.check_prerequisites().err()?))
+        Some((fault.name().to_owned(), mechanisms::check_machine(fault.class().power).err()?))
     };
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
     let cache = cache.root.clone();

@@ -33,7 +33,7 @@ fn reports(line: &str) -> usize {
         std::thread::sleep(SHORTEST_PAUSE);
     }
 
-    copy_all(&mut search, &faults::clock::process_tree(shell.id().cast_signed()));
+    copy_all(&mut search, &mechanisms::clock::process_tree(shell.id().cast_signed()));
     shell.wait().unwrap();
     copy_rest(&mut search);
     logs::tail(&path("log"), 0).unwrap().matches(REPORT).count()

@@ -24,8 +24,8 @@ mod sock_diag;
 
 use crate::audit::snapshot;
 use faults::BoxFuture;
-use faults::proxy::{AcceptedConnection, AddressBlock, Callers};
 use history::NodeId;
+use mechanisms::proxy::{AcceptedConnection, AddressBlock, Callers};
 use parking_lot::Mutex;
 use records::CallerStats;
 use sock_diag::SockDiag;

@@ -2,8 +2,8 @@
 //! closed it.
 
 use super::{CallerFinder, CallerStats, check_caller_search};
-use faults::proxy::{AcceptedConnection, Callers};
 use history::NodeId;
+use mechanisms::proxy::{AcceptedConnection, Callers};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;

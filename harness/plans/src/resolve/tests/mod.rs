@@ -3,8 +3,7 @@
 #[cfg(all(feature = "reference", feature = "postgres"))]
 mod support;
 
-use crate::Plan;
-use crate::Request;
+use crate::{Plan, Request};
 use clap::Parser;
 use records::values::seed::Seed;
 use serde_json::json;
@@ -136,7 +135,7 @@ fn a_run_of_all_with_time_for_many_elections_has_fast_rounds() {
 fn nodes_turn_to_new_files_every_second_or_so_under_faults_of_the_disk() {
     let segment = |words: &str| resolve(words).unwrap().segment_bytes;
     assert_eq!(segment("--faults kill"), 4 << 20, "without disk faults, the segments stay large");
-    if let Err(why) = faults::disk::namespace::probe() {
+    if let Err(why) = mechanisms::disk::namespace::probe() {
         return writeln!(std::io::stderr(), "skipped [root]: {why}").unwrap();
     }
     for class in ["disk-full", "disk-error", "bit-flip", "kill,power-loss"] {

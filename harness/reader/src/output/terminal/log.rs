@@ -24,6 +24,7 @@ const CRATES: [&str; 13] = [
     "checker",
     "workloads",
     "faults",
+    "mechanisms",
     "cluster",
 ];
 

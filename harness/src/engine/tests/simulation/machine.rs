@@ -5,10 +5,12 @@ use super::trace::{Bug, Condition};
 use deploy::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
 use deploy::traffic::Traffic;
 use deploy::{DeployError, NodeProcess};
-use faults::netns::Namespaces;
-use faults::{AppliedPlan, BoxFuture, CpuShare, EnvironmentError, Network, NetworkPlan};
-use faults::{ProcessState, ProcessUsage};
+use faults::{
+    AppliedPlan, BoxFuture, CpuShare, EnvironmentError, Network, NetworkPlan, ProcessState,
+    ProcessUsage,
+};
 use history::NodeId;
+use mechanisms::netns::Namespaces;
 use recording::recorder::RunClock;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

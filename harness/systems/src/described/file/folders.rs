@@ -6,7 +6,7 @@
 
 use super::entry::{Entry, Parsed};
 use super::keys::{self, Rule};
-use faults::netns::VOLATILE_FOLDERS;
+use mechanisms::netns::VOLATILE_FOLDERS;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use toml::Spanned;

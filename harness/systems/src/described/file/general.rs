@@ -69,7 +69,7 @@ fn outside_port(value: &Spanned<String>) -> Parsed<SocketAddrV4> {
         Ok(address) if address.port() != 0 && !address.ip().is_unspecified() => address,
         _ => return Err(wrong("is not an IPv4 address with a port, such as 127.0.0.1:9000")),
     };
-    if faults::packets::is_inside(*address.ip()) {
+    if mechanisms::packets::is_inside(*address.ip()) {
         return Err(wrong("is inside the test's network, where every port can be reached"));
     }
     Ok(address)

@@ -3,8 +3,8 @@
 //! Built-in clients reach the nodes through proxies. They never dial an address that they have learned.
 
 use crate::compose::Project;
-use faults::{netns, proxy};
 use history::NodeId;
+use mechanisms::{netns, proxy};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
