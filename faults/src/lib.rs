@@ -33,7 +33,7 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod class_name;
-pub mod classes;
+mod classes;
 pub mod clock;
 pub mod disk;
 mod entry;

@@ -45,8 +45,6 @@
 //!
 //! | part | answers |
 //! |---|---|
-//! | `migrate` | how are the files of earlier releases loaded |
-//! | `engine` | how does a plan become a verdict |
 //! | `exact` | how does a run take place in an emulated machine |
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
@@ -66,9 +64,7 @@
 mod args;
 mod campaigns;
 mod commands;
-mod engine;
 mod exact;
-mod migrate;
 mod scaffold;
 mod server;
 #[cfg(feature = "reference")]

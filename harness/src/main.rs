@@ -1,6 +1,6 @@
 //! The `harness` program. Its commands are in the library, in `commands`.
 
-use reader::commands::Allocator;
+use report::commands::Allocator;
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
@@ -10,11 +10,11 @@ fn main() -> std::process::ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     use_built_in_name_services();
     #[cfg(target_os = "linux")]
-    reader::output::terminal::program::register("");
+    report::terminal::program::register("");
     #[cfg(target_os = "linux")]
-    return harness::main(reader::manual!("..")).into();
+    return harness::main(report::manual!("..")).into();
     #[cfg(not(target_os = "linux"))]
-    reader::commands::main(reader::manual!("..")).into()
+    report::commands::main(report::manual!("..")).into()
 }
 
 /// Makes glibc ignore `/etc/nsswitch.conf`. For any service but `files` and `dns`, a static program would load a library

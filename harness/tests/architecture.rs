@@ -21,12 +21,14 @@ const CRATES: &[&str] = &[
     "harness/clients",
     "harness/deploy",
     "harness/plans",
-    "harness/reader",
+    "harness/verdict",
+    "harness/report",
+    "harness/engine",
     "harness",
 ];
 /// The sources of the crates that make up the program.
 const PROGRAM: &str = "harness/records harness/recording harness/systems harness/clients harness/deploy \
-    harness/plans harness/reader harness/src";
+    harness/plans harness/verdict harness/report harness/engine harness/src";
 const IO: [&str; 7] =
     ["std::fs", "std::net", "std::process", "tokio", "File::", "stdout()", "stderr()"];
 const CLOCK: [&str; 5] = ["Instant::now", "SystemTime", "clock_gettime", "thread_rng", "getrandom"];
@@ -74,12 +76,16 @@ fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     shipped.lines().enumerate().map(|(n, line)| (n + 1, line.split("//").next().unwrap_or("")))
 }
 
+fn is_for_tests(path: &str) -> bool {
+    ["/tests", "/samples.rs", "engine/src/simulation/"].iter().any(|part| path.contains(part))
+}
+
 /// Fails and lists every place where one of `words` appears in shipped code under the `folders`, which spaces separate.
 /// Skips a file if its path begins with an item of `except`. `why` is the message of the failure.
 fn forbid(folders: &str, words: &[&str], except: &[&str], why: &str) {
     let mut found = Vec::new();
     for (path, text) in folders.split(' ').flat_map(sources) {
-        if except.iter().any(|prefix| path.starts_with(prefix)) || path.contains("/tests") {
+        if except.iter().any(|prefix| path.starts_with(prefix)) || is_for_tests(&path) {
             continue;
         }
         for (number, line) in shipped_lines(&text) {
@@ -180,7 +186,7 @@ fn only_terminal_prints() {
             "stdout().write",
             "stderr().write",
         ],
-        &["harness/reader/src/output/terminal/output.rs", "harness/deploy/build.rs"],
+        &["harness/report/src/terminal/output.rs", "harness/deploy/build.rs"],
         "only terminal prints; send an event or return an error",
     );
 }
@@ -208,19 +214,19 @@ const OWN_WRITERS: &[&str] = &[
     "harness/deploy/src/supervisor/child.rs",
     "harness/recording/src/ring.rs",
     "harness/src/campaigns/batch/trials.rs",
-    "harness/src/engine/monitors/client_notes.rs",
-    "harness/src/engine/phases/opening.rs",
-    "harness/src/engine/phases/start.rs",
-    "harness/src/engine/programs/collector.rs",
+    "harness/engine/src/monitors/client_notes.rs",
+    "harness/engine/src/phases/opening.rs",
+    "harness/engine/src/phases/start.rs",
+    "harness/engine/src/programs/collector.rs",
     "harness/src/exact/emulator.rs",
     // It copies or converts masked records.
     "harness/records/src/folder/line_file.rs",
     "harness/records/src/files/messages/ring.rs",
     "harness/recording/src/logs/stamper.rs",
-    "harness/reader/src/commands/report.rs",
-    "harness/reader/src/verdicts/judging/certificate.rs",
-    "harness/reader/src/verdicts/judging/crash_states.rs",
-    "harness/reader/src/verdicts/judging/mod.rs",
+    "harness/report/src/commands/report.rs",
+    "harness/verdict/src/judging/certificate.rs",
+    "harness/verdict/src/judging/crash_states.rs",
+    "harness/verdict/src/judging/mod.rs",
     "harness/src/exact/archive.rs",
     "harness/src/campaigns/nights/journal.rs",
     "harness/src/campaigns/nights/merge.rs",
@@ -283,7 +289,7 @@ fn classes_of_faults_are_named_by_constants() {
     ];
     let literals = classes.map(|class| format!("\"{class}\""));
     forbid(
-        "faults/src harness/reader/src/verdicts harness/plans/src harness/src/engine harness/src/campaigns/shrinking",
+        "faults/src harness/verdict/src harness/plans/src harness/engine/src harness/src/campaigns/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
         &["faults/src/class_name.rs"],
         "use `faults::class_name`",
@@ -349,24 +355,12 @@ fn no_catch_all_modules() {
 }
 
 /// A folder, its module in imports, and its parts. A part may use only the parts before it, so they form no circle.
-const PARTS: [(&str, &str, &[&str]); 3] = [
-    ("harness/reader/src", "crate", &["verdicts", "output", "commands"]),
-    ("harness/src/campaigns", "campaigns", &["batch", "nights", "runs", "shrinking"]),
+const PARTS: [(&str, &str, &[&str]); 2] = [
+    ("harness/src/campaigns", "campaigns", &["migrate", "batch", "nights", "runs", "shrinking"]),
     (
         "harness/src",
         "crate",
-        &[
-            "migrate",
-            "engine",
-            "exact",
-            "store",
-            "scaffold",
-            "args",
-            "campaigns",
-            "server",
-            "commands",
-            "testing",
-        ],
+        &["exact", "store", "scaffold", "args", "campaigns", "server", "commands", "testing"],
     ),
 ];
 
@@ -394,18 +388,29 @@ fn the_parts_of_the_program_depend_in_one_direction() {
 
 #[test]
 fn neither_wing_depends_on_the_other() {
-    let running =
-        ["plans", "recording", "systems", "clients", "deploy", "cluster", "tokio", "mechanisms"];
+    let running = [
+        "plans",
+        "recording",
+        "systems",
+        "clients",
+        "deploy",
+        "engine",
+        "cluster",
+        "tokio",
+        "mechanisms",
+    ];
 
     // Each row is a crate, and the words that its manifest must not contain.
     for (name, absent) in [
-        ("harness/records", &[&running[..], &["reader"]].concat()[..]),
-        ("harness/reader", &running),
-        ("harness/recording", &["reader", "cluster"]),
-        ("harness/systems", &["reader", "cluster"]),
-        ("harness/plans", &["reader"]),
-        ("harness/clients", &["reader", "deploy"]),
-        ("harness/deploy", &["reader", "clients", "cluster"]),
+        ("harness/records", &[&running[..], &["verdict", "report"]].concat()[..]),
+        ("harness/verdict", &[&running[..], &["report"]].concat()),
+        ("harness/report", &running),
+        ("harness/recording", &["verdict", "cluster"]),
+        ("harness/systems", &["verdict", "cluster"]),
+        ("harness/plans", &["verdict"]),
+        ("harness/clients", &["verdict", "deploy"]),
+        ("harness/deploy", &["verdict", "clients", "cluster"]),
+        ("harness/engine", &["cluster"]),
     ] {
         let manifest =
             fs::read_to_string(root().join(name).join("Cargo.toml")).expect("a manifest");
@@ -424,7 +429,7 @@ fn shared_code_names_no_system() {
     // Commands and the parts that serve a particular system may name systems.
     let others = [
         "harness/records/src/plan/built_in",
-        "harness/reader/src/commands",
+        "harness/report/src/commands",
         "harness/src/args",
         "harness/src/commands",
         "harness/src/exact/image/needs.rs",

@@ -3,10 +3,10 @@
 use super::text;
 use clap::builder::ArgPredicate;
 use clap::{Arg, Args, value_parser};
-use reader::commands::cli::{OutputArgs, budget};
-use reader::commands::latest::LATEST;
 use records::values::duration;
 use records::values::seed::Seed;
+use report::commands::cli::{OutputArgs, budget};
+use report::commands::latest::LATEST;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;

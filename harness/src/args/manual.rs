@@ -128,7 +128,7 @@ fn named_topics_and_pages_exist() {
     let name = Regex::new("harness help ([a-z][a-z/-]*)|[ `(](docs/[a-z/-]+[.]md)").unwrap();
     check_files("*", |_, text| {
         let check = |found: regex::Captures<'_>| match found.get(1) {
-            Some(topic) => reader::manual!("..")
+            Some(topic) => report::manual!("..")
                 .help(super::command(), Some(topic.as_str()))
                 .map(drop)
                 .map_err(|failure| failure.message),

@@ -15,18 +15,19 @@ mod manual;
 mod reference;
 mod text;
 
-pub(crate) use batch::RetestArgs;
-pub(crate) use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
+pub(crate) use batch::{
+    HuntArgs, MergeArgs, NightArgs, NightlyArgs, RetestArgs, Shard, ShrinkArgs,
+};
 pub(crate) use groups::command;
-pub(crate) use reader::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
+pub(crate) use report::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
 
 use crate::exact;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use deploy::containers::Removal;
 use plans::{Request, check_range};
-use reader::commands::latest::LATEST;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
+use report::commands::latest::LATEST;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ use std::time::Duration;
 pub(crate) fn parse(
     arguments: impl IntoIterator<Item = std::ffi::OsString>,
 ) -> Result<Result<Cli, String>, Failure> {
-    reader::commands::cli::parse(command, arguments)
+    report::commands::cli::parse(command, arguments)
 }
 
 /// Tests a distributed system by breaking it and judging what its clients saw.
@@ -84,7 +85,7 @@ pub(crate) enum Command {
     /// Write the page of a run or history, or export it
     Report(ReportArgs),
     /// Print a run's logs, merged with its faults, roles and operations
-    Logs(reader::commands::logs::Args),
+    Logs(report::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
     /// Empty the cache, and remove what dead runs have left in Docker

@@ -1,6 +1,6 @@
 //! The examples in the help.
 
-pub(super) use reader::commands::cli::text::{SEE_HELP, TEMPLATE, exit_codes_and_files};
+pub(super) use report::commands::cli::text::{SEE_HELP, TEMPLATE, exit_codes_and_files};
 
 /// Examples for `harness --help`.
 pub(super) const EXAMPLES: &str = "\

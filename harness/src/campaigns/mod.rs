@@ -10,6 +10,7 @@
 //! What happens within a run is in `engine`.
 
 pub(crate) mod batch;
+mod migrate;
 pub(crate) mod nights;
 pub(crate) mod runs;
 pub(crate) mod shrinking;

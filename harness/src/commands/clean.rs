@@ -5,9 +5,9 @@
 use crate::args::CleanArgs;
 use crate::exact;
 use deploy::containers::{Docker, Leftover, leftovers};
-use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
+use report::terminal;
 
 /// Removes everything of dead runs, and prints what was removed and what was kept.
 pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {

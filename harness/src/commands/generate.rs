@@ -4,8 +4,8 @@ use crate::args::{GenerateArgs, GeneratedFile};
 use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
-use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
+use report::terminal;
 use std::io::{self, Write};
 
 /// Prints the requested file.

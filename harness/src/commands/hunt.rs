@@ -2,7 +2,7 @@
 
 use crate::args::{HuntArgs, Shard};
 use crate::campaigns::nights::{execution, hunt};
-use crate::engine::Signals;
+use engine::Signals;
 use records::values::exit::{Exit, Failure};
 
 /// Runs every bug with every seed, and prints a table in Markdown.

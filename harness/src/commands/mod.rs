@@ -18,17 +18,16 @@ mod shrink;
 mod simulate;
 
 use crate::args::{self, Cli, Command};
-use crate::exact;
-use crate::scaffold;
 #[cfg(feature = "reference")]
 use crate::store::{client, node};
+use crate::{exact, scaffold};
 use clients::maelstrom;
 use deploy::{disk_server, hosts, supervisor, traffic};
 use plans::load_model;
-use reader::commands::help::Manual;
-use reader::commands::{check, guarded, logs, report};
-use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
+use report::commands::help::Manual;
+use report::commands::{check, guarded, logs};
+use report::terminal;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 
@@ -76,7 +75,9 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
         Command::Hunt(args) => hunt::execute(&args),
         #[cfg(feature = "reference")]
         Command::Simulate(args) => simulate::execute(&args),
-        Command::Report(args) => report::execute(&args, load(&args.history.model)?),
+        Command::Report(args) => {
+            report::commands::report::execute(&args, load(&args.history.model)?)
+        }
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),

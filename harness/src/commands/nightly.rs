@@ -3,7 +3,7 @@
 use crate::args::{NightlyArgs, Shard};
 use crate::campaigns::nights::{execution, plan_file, publish};
 use crate::campaigns::runs::given_or_drawn_seed;
-use crate::engine::Signals;
+use engine::Signals;
 use records::values::exit::{Exit, Failure};
 
 /// Executes a plan, and writes the page of the night.

@@ -4,11 +4,11 @@ use crate::args::RetestArgs;
 use crate::campaigns::batch::choose_failure;
 use crate::campaigns::nights::past::PastRuns;
 use crate::campaigns::runs::retest::{self, Scope};
-use reader::commands::latest;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use report::commands::latest;
+use verdict::failures::Finding;
+use verdict::judging;
 
 /// The exit code for an unknown answer. `git bisect run` skips such a commit, but would take 2 for a bad one.
 pub(super) const SKIP_COMMIT: u8 = 125;

@@ -3,16 +3,15 @@
 use crate::args::RunArgs;
 use crate::campaigns::nights::series;
 use crate::campaigns::runs::{first_plan, run_series, run_single};
-use crate::engine::Signals;
-use crate::exact;
-use crate::scaffold;
+use crate::{exact, scaffold};
 use deploy::supervisor::open_files;
+use engine::Signals;
 use plans::Plan;
-use reader::commands::latest;
-use reader::output::report::markup::is_document;
-use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, check_latest, moments};
+use report::commands::latest;
+use report::page::markup::is_document;
+use report::terminal;
 use std::path::Path;
 
 /// Executes the runs that `args` describes and prints their results.
@@ -100,7 +99,7 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::output::report::markup::document;
+    use report::page::markup::document;
 
     #[test]
     fn a_series_replaces_only_the_page_of_a_series() {

@@ -2,10 +2,10 @@
 
 use crate::args::ShrinkArgs;
 use crate::campaigns::shrinking;
-use reader::commands::latest;
-use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use report::commands::latest;
+use verdict::judging;
 
 /// Shrinks a failure of a run, and writes the schedule and its steps into the run's folder.
 ///

@@ -2,15 +2,15 @@
 
 use super::record::{Options, Original, Record};
 use plans::Request;
-use reader::output::report::Inputs;
-use reader::verdicts::judging;
 use records::RunFolder;
 use records::values::duration;
 use records::values::exit::Failure;
+use report::page::Inputs;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::compose::starts_containers;
+use verdict::judging;
 
 /// How long before a crash or an assertion a replay stops. The harness learns of these only afterwards.
 const OBSERVATION_DELAY: Duration = Duration::from_millis(50);

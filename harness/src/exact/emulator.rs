@@ -3,7 +3,7 @@
 use super::channel::{self, Channel, GuestOutcome, Word, memory_file};
 use super::record::{Digests, digest};
 use super::screen::Screen;
-use crate::engine::Signals;
+use engine::Signals;
 use nix::sys::{prctl, signal::Signal};
 use nix::unistd::{getpid, getppid};
 use plans::Plan;
@@ -351,8 +351,8 @@ impl Console {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::output::terminal::Terminal;
     use records::values::secrets::Secret;
+    use report::terminal::Terminal;
 
     /// Watches a script in place of the emulator. Returns how it ended, and the console that was kept.
     fn watch_script(script: &str, clock: Duration) -> (Ending, String) {

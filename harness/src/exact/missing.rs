@@ -2,7 +2,6 @@
 
 use super::image::needs::words;
 use super::record::Record;
-use reader::verdicts::{Verdict, VerdictDocument, can_fail_from_missing_file};
 use records::RunFolder;
 use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
@@ -10,6 +9,7 @@ use records::values::text::shell_path;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
+use verdict::{Verdict, VerdictDocument, can_fail_from_missing_file};
 
 /// What programs say if a file is missing, in lower case.
 const SIGNS: [&str; 7] = [
@@ -99,7 +99,7 @@ fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::{Check, CheckName};
+    use verdict::{Check, CheckName};
 
     #[test]
     fn a_missing_file_excuses_a_crash_but_no_wrong_answer() {

@@ -31,18 +31,17 @@ pub(crate) use image::tested::TestedFiles;
 pub(crate) use record::{Options, digest};
 pub(crate) use screen::Screen;
 
-use crate::engine::{RunResult, Signals};
 use channel::{Channel, GuestOutcome, Job};
 use emulator::Emulator;
+use engine::{RunResult, Signals};
 use plans::Plan;
-use reader::output::report;
-use reader::output::terminal;
-use reader::output::terminal::style::Style;
-use reader::verdicts::{Reason, Verdict, VerdictDocument, judging};
 use record::{Record, Replay};
 use records::values::exit::{Exit, Failure};
 use records::values::text::{self, shell_path};
 use records::{RunFolder, write_json};
+use report::terminal::style::Style;
+use report::{page, terminal};
+use verdict::{Reason, Verdict, VerdictDocument, judging};
 
 /// Checks that this machine has what an exact run needs, before the run has a folder.
 pub(crate) fn check_tools(args: &Args) -> Result<(), Failure> {
@@ -82,7 +81,7 @@ pub(crate) fn execute(
 
     // The report is written again, because the one from the machine has the name that the folder had there.
     if folder.history().exists()
-        && let Err(error) = report::write(folder)
+        && let Err(error) = page::write(folder)
     {
         screen.warn(&format!("the report was not written: {error}"));
     }

@@ -2,9 +2,9 @@
 //! into status lines.
 
 use history::NodeId;
-use reader::output::terminal::progress::busy;
-use reader::output::terminal::{self, Terminal, status};
 use records::event::{Event, Sink, WorkProgress};
+use report::terminal::progress::busy;
+use report::terminal::{self, Terminal, status};
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 

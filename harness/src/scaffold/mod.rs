@@ -2,9 +2,9 @@
 
 use clap::ValueEnum;
 use faults::disk::Confined;
-use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
+use report::terminal;
 use std::fs::Permissions;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -75,7 +75,7 @@ Examples:
 
 /// `harness init`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(before_help = HELP_EXAMPLES, help_template = reader::commands::cli::text::TEMPLATE)]
+#[command(before_help = HELP_EXAMPLES, help_template = report::commands::cli::text::TEMPLATE)]
 pub(crate) struct Args {
     /// The folder to write to; it must be new or empty
     #[arg(value_name = "FOLDER")]

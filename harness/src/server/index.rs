@@ -3,15 +3,15 @@
 use crate::campaigns::nights::{self, journal::NightJournal, journal::RUNS, series};
 use maud::{Html, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reader::output::report::markup;
-use reader::output::terminal::status::thousands;
-use reader::verdicts::judging::read_verdict;
-use reader::verdicts::{VerdictDocument, explanation};
 use records::values::text::printable;
 use records::{RunFolder, list_runs};
+use report::page::markup;
+use report::terminal::status::thousands;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
+use verdict::judging::read_verdict;
+use verdict::{VerdictDocument, explanation};
 
 /// The characters that are escaped in a link.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-');

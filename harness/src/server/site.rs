@@ -9,8 +9,8 @@ use crate::campaigns::nights::{
 };
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
-use reader::output::report;
 use records::{RunFolder, list_runs};
+use report::page;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -115,7 +115,7 @@ fn of_run(runs: &[RunFolder], file: &Path) -> Option<Reply> {
         return of_run(&list_runs(&run.shrink_trials()).ok()?, file);
     }
     if file == run.root() || file == run.report() {
-        return Some(Reply::html(report::render(run)));
+        return Some(Reply::html(page::render(run)));
     }
     // Neither `..` nor a symbolic link may lead out of the run folder.
     let file = fs::canonicalize(file)

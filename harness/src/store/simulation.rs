@@ -12,17 +12,15 @@
 
 use clients::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
 use history::History;
-use reader::output::terminal::progress::{Progress, busy};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging::{self, CheckInput, CheckOptions};
-use reader::verdicts::{
-    Check, CheckName, Doubt, Mark, Reason, Seconds, Subject, Verdict, VerdictDocument,
-};
 use records::event::Event;
 use records::values::exit::Failure;
 use records::values::text::thousands;
+use report::terminal::progress::{Progress, busy};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verdict::failures::Finding;
+use verdict::judging::{self, CheckInput, CheckOptions};
+use verdict::{Check, CheckName, Doubt, Mark, Reason, Seconds, Subject, Verdict, VerdictDocument};
 
 const LEADER_CHANGES: &str = "changes of leader";
 

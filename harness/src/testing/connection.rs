@@ -7,7 +7,7 @@
 //! - The user's code runs on threads of its own, so it cannot hold up the proxies or the recorder.
 
 use super::client::{Answer, Job, Serve};
-use crate::engine::NewClient;
+use engine::NewClient;
 use history::NodeId;
 use parking_lot::Mutex;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@
 
 use deploy::supervisor::EMBEDDED_NAME;
 use nix::sys::signal::{SigHandler, Signal, signal};
-use reader::commands::help::Manual;
+use report::commands::help::Manual;
 
 // SAFETY: the C runtime calls each entry of this section as a C function before `main`, and a C function may ignore its
 // arguments. The entry of the standard library that saves `argv` has a higher priority, so it runs earlier.

@@ -32,15 +32,14 @@ pub mod workloads;
 pub use client::{Answer, AsyncClient, Client, Error, Result};
 pub use outcome::Outcome;
 pub use plans::Request;
-pub use reader::verdicts::Verdict;
 pub use records::values::seed::Seed;
 pub use serde_json::{Value, json};
+pub use verdict::Verdict;
 pub use workloads::{Invocation, Workload};
 
-use crate::engine;
-use crate::engine::attempts::{self, Attempt};
 use client::Serve;
 use connection::Connections;
+use engine::attempts::{self, Attempt};
 use plans::{Plan, Subject};
 use records::RunFolder;
 use records::values::exit::Failure;

@@ -1,17 +1,17 @@
 //! The result of a test's run, as a value and as the message of a failed assertion.
 
-use crate::engine::RunResult;
+use engine::RunResult;
 use faults::disk::Confined;
 use plans::Plan;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::summary;
-use reader::verdicts::{Verdict, VerdictDocument, judging};
 use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
+use report::terminal::style::Style;
+use report::terminal::summary;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::{fmt, fs};
+use verdict::{Verdict, VerdictDocument, judging};
 
 /// The width of the explanation. It does not depend on a terminal, because test output is captured.
 const COLUMNS: usize = 100;

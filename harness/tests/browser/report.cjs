@@ -11,7 +11,7 @@ const { chromium } = require("playwright-core");
 
 /** @typedef {import("playwright-core").Page} Tab */
 
-const HARNESS = process.env.HARNESS ?? "harness", RUNS = path.join(__dirname, "../../reader/testdata/report");
+const HARNESS = process.env.HARNESS ?? "harness", RUNS = path.join(__dirname, "../../testdata/runs");
 const INVALID = path.join(RUNS, "invalid"), PHONE = { width: 380, height: 800 };
 const folder = fs.mkdtempSync(path.join(require("node:os").tmpdir(), "report-"));
 const browser = chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });

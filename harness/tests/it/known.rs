@@ -3,10 +3,10 @@
 
 use crate::command::Place;
 use crate::skip::{say, skip_without};
-use reader::verdicts::judging::{self, CheckOptions};
-use reader::verdicts::{Verdict, VerdictDocument};
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use verdict::judging::{self, CheckOptions};
+use verdict::{Verdict, VerdictDocument};
 
 /// Returns the folder with the histories. If none is named, prints that the test is skipped.
 pub(crate) fn histories() -> Option<PathBuf> {

@@ -8,7 +8,7 @@ use std::process::Stdio;
 /// Returns a directory with the run `r`. The logs of n1 and n2 have stamps, and that of n3 has none.
 fn place() -> Place {
     let place = Place::new();
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("reader/testdata/report/invalid");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/runs/invalid");
     for file in std::fs::read_dir(source).unwrap().flatten() {
         let name = file.file_name().into_string().unwrap();
         place.file(&format!("r/{name}"), std::fs::read(file.path()).unwrap());

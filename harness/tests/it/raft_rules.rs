@@ -7,8 +7,8 @@ use faults::message::calls::{
     CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftRequest, SentEntry,
 };
 use history::{Nanos, NodeId};
-use reader::verdicts::{Check, RaftRules, Verdict};
 use std::collections::HashMap;
+use verdict::{Check, RaftRules, Verdict};
 
 /// Makes calls of the messages that a trace shows as delivered.
 #[derive(Default)]

@@ -2,12 +2,11 @@
 
 use crate::check::{history, read_after_two_writes};
 use crate::command::{Left, Place};
-use plans::Plan;
-use plans::Request;
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::judging::error_document;
+use plans::{Plan, Request};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
+use verdict::VerdictDocument;
+use verdict::judging::error_document;
 
 pub(crate) const RUN: &str = "results/20261120-152419-register-7";
 

@@ -16,7 +16,7 @@ const HEADLINE: &str = "n1 returned 9001 for";
 /// Returns a directory with an invalid run of an old version in `results/old`.
 fn place() -> Place {
     let place = Place::new();
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("reader/testdata/report/invalid");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/runs/invalid");
     for name in FILES {
         place.file(&format!("results/old/{name}"), std::fs::read(source.join(name)).unwrap());
     }

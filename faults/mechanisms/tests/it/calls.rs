@@ -7,6 +7,7 @@ use faults::disk::WatchCommand;
 use faults::message::calls::{
     AnswerFields, AppendFields, CallEvent, EntryFields, Exchange, Integer, IntegerField,
     MethodRole, Position, RaftLayout, RaftReading, RaftRequest, SignField, SignValues, VoteFields,
+    forgetting_nodes,
 };
 use faults::message::{MessageRule, Messages};
 use faults::{Link, Moment};
@@ -252,7 +253,9 @@ async fn after_the_moment_append_no_further_append_leaves_the_leader() {
 async fn only_faults_that_can_take_data_or_members_are_recorded() {
     let watched = Watched::start(Some(layout(VOTE))).await;
     for fault in ["kill", "power-loss", "transfer", "bit-flip", "membership"] {
-        watched.watch.note_fault(fault, &[NodeId(1)]);
+        if let Some(nodes) = forgetting_nodes(fault, &[NodeId(1)]) {
+            watched.watch.note_forgetting(fault, nodes);
+        }
     }
     let forgetting = |fault: &str, nodes| CallEvent::Forgetting { fault: fault.to_owned(), nodes };
     let expected = [forgetting("bit-flip", vec![NodeId(1)]), forgetting("membership", Vec::new())];

@@ -11,7 +11,7 @@ mod store;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
-use reader::commands::Allocator;
+use report::commands::Allocator;
 use std::error::Error;
 use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
@@ -44,7 +44,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         // Cargo does not build the program of another package, so this one also acts as `harness`.
         Some("check" | "report") => {
             Allocator::limit_arenas();
-            return Ok(reader::commands::main(reader::commands::help::Manual(&[])).into());
+            return Ok(report::commands::main(report::commands::help::Manual(&[])).into());
         }
         Some(seed) => seed.parse()?,
         None => 1,

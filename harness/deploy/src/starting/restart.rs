@@ -8,6 +8,7 @@
 use crate::launcher::{NodeSignal, Step};
 use crate::process_log::Intent;
 use crate::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
+use faults::message::calls::forgetting_nodes;
 use history::NodeId;
 use parking_lot::Mutex;
 use recording::FaultPhase;
@@ -100,8 +101,9 @@ impl Deployment {
         let Ok(FaultEvent { id, phase, nodes }) = FaultEvent::deserialize(event) else { return };
         if let Some(calls) = &self.inner.settings.calls
             && phase == FaultPhase::Start
+            && let Some(forgetting) = forgetting_nodes(class, &nodes)
         {
-            calls.note_fault(class, &nodes);
+            calls.note_forgetting(class, forgetting);
         }
         let class = faults::registry::by_name(class);
         let kills =

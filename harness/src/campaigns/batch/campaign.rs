@@ -2,10 +2,11 @@
 
 use super::Jobs;
 use super::pool::{RunEnd, RunOrder, RunPool};
-use crate::engine::Signals;
-use reader::output::terminal::progress::{Progress, busy};
-use reader::output::terminal::{announce, status::count};
+use engine::Signals;
 use records::values::exit::Failure;
+use report::terminal::announce;
+use report::terminal::progress::{Progress, busy};
+use report::terminal::status::count;
 use std::io::IsTerminal;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Chooses the failure of a run that `shrink` or `retest` follows.
 
-use reader::verdicts::failures::Finding;
 use records::values::exit::Failure;
+use verdict::failures::Finding;
 
 /// Finds a failure by the beginning of its id. Returns the gravest failure if nothing was typed.
 pub(crate) fn choose_failure<'a>(

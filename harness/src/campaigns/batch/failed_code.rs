@@ -4,11 +4,11 @@
 
 use crate::exact::{CodeCopy, TestedFiles};
 use plans::Plan;
-use reader::verdicts::VerdictDocument;
 use records::record::read_json;
 use records::{RunFolder, write_json};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use verdict::VerdictDocument;
 
 const FORMAT: u32 = 1;
 

@@ -2,10 +2,11 @@
 
 use super::throttle::Throttle;
 use plans::Plan;
-use reader::output::terminal::{Terminal, announce, status::count};
-use reader::verdicts::judging;
 use recording::stall::{Stalls, WaitMeter};
+use report::terminal::status::count;
+use report::terminal::{Terminal, announce};
 use std::time::Instant;
+use verdict::judging;
 
 /// The most runs on any machine. Neither `shrink` nor `retest` has a use for more.
 const MOST_RUNS: usize = 10;

@@ -4,17 +4,15 @@
 //! supervisor of each run then removes its nodes.
 
 use super::command::RunCommand;
-use crate::engine::Signals;
 use crate::exact;
+use engine::Signals;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getppid};
-use reader::output::terminal::program;
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::judging::error_document;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::values::text::label;
+use report::terminal::program;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -25,6 +23,8 @@ use tokio::process::{Child, Command};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use verdict::VerdictDocument;
+use verdict::judging::error_document;
 
 /// How long a run may take beyond its work phase. This exceeds the sum of the time limits of all other phases.
 const GRACE: Duration = Duration::from_secs(900);

@@ -4,11 +4,11 @@
 //! a guess, so at least half of the classes always stay.
 
 use plans::{Plan, Request};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
 use records::RunFolder;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use verdict::failures::Finding;
+use verdict::judging;
 
 /// Steers the runs of one command line. The default never leaves out a class.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +89,7 @@ pub(crate) fn suspect_classes(folder: &RunFolder, failure: &Finding) -> Vec<Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::Reason;
+    use verdict::Reason;
 
     #[test]
     fn every_second_run_leaves_out_the_suspects_and_half_of_the_classes_stay() {

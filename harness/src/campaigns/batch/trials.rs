@@ -3,17 +3,17 @@
 //! These are its replays, and the runs with which `shrink` has confirmed a schedule. A row is written when its run ends,
 //! so an interrupted command loses nothing.
 
-use crate::migrate;
-use reader::output::terminal::announce;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
-use reader::verdicts::trials::RunRow;
+use crate::campaigns::migrate;
 use records::{LineFile, Record, RunFolder};
+use report::terminal::announce;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
+use verdict::failures::Finding;
+use verdict::judging;
+use verdict::trials::RunRow;
 
 const FILE: &str = "trials.jsonl";
 const FORMAT: u32 = 2;

@@ -4,9 +4,9 @@ use super::commit;
 use super::groups::{FailureGroup, Occurrence, one_per_run};
 use super::journal::NightJournal;
 use super::record::RunRecord;
-use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use verdict::trials::{SoughtFailure, TrialOutcome};
 
 /// The runs of one night that are like a run with the failure.
 #[derive(Clone, Copy, Debug, Serialize)]

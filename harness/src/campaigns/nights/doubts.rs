@@ -3,10 +3,10 @@
 use super::journal::NightJournal;
 use super::known::Scope;
 use super::record::RunRecord;
-use reader::output::terminal::status::count;
-use reader::verdicts::{Doubt, Subject};
+use report::terminal::status::count;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use verdict::{Doubt, Subject};
 
 /// A doubt in the runs of one combination.
 #[derive(Serialize)]

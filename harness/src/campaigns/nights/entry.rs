@@ -1,12 +1,12 @@
 //! The entries of `[[known]]` in a plan, and their conditions: a pattern for the log, and a class of faults.
 
-use reader::verdicts::{Doubt, Subject};
 use records::values::exit::Failure;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use toml::{Table, Value};
+use verdict::{Doubt, Subject};
 
 const KEYS: [&str; 5] = ["id", "doubt", "reason", "log", "fault"];
 

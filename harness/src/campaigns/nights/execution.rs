@@ -9,19 +9,20 @@ use super::plan::{Combination, NightPlan, RunId};
 use super::runs::{NightRuns, StartedRun};
 use crate::args::{NightArgs, Shard};
 use crate::campaigns::batch::{Campaign, Jobs, RunEnd, RunOrder, Steering, drive};
-use crate::engine::Signals;
 use crate::exact::TestedFiles;
+use engine::Signals;
 use plans::Subject;
-use reader::output::terminal::{announce, status::count};
-use reader::verdicts::Verdict;
 use records::moments::{merge_shared, usual_shared_file};
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::secrets::masked;
 use records::values::seed::Seed;
+use report::terminal::announce;
+use report::terminal::status::count;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use verdict::Verdict;
 
 /// Executes a shard until it ends or a signal arrives.
 pub(crate) fn run(
@@ -136,7 +137,7 @@ fn prepare(plan: &NightPlan, seed: Seed) -> Result<Preparation, Failure> {
     }
 
     if let Some(shared_network) = shared_network {
-        reader::output::terminal::announce_shared_network(shared_network);
+        report::terminal::announce_shared_network(shared_network);
     }
     let files = files.hash_of_contents(&commit::changes());
     Ok(Preparation { impossible: reasons, steering, files })

@@ -4,12 +4,12 @@ use super::groups::one_per_run;
 use super::record::RecordedFailure;
 use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
-use reader::output::junit::{self, TestCase};
-use reader::output::report::markdown::{escape as escape_markdown, table};
-use reader::output::terminal::status::count;
-use reader::output::terminal::style::{Style, escaped};
-use reader::verdicts::Verdict;
 use records::values::text::{printable, shell_path};
+use report::junit::{self, TestCase};
+use report::page::markdown::{escape as escape_markdown, table};
+use report::terminal::status::count;
+use report::terminal::style::{Style, escaped};
+use verdict::Verdict;
 
 /// How many failures the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
 const SHOWN: usize = 100;

@@ -7,9 +7,9 @@ use super::entry::KnownEntry;
 use super::journal::{Measurement, NightJournal};
 use super::known::{Scope, accepts};
 use super::record::{RecordedFailure, RunRecord};
-use reader::verdicts::Verdict;
-use reader::verdicts::failures::{FailureKind, Finding};
 use std::collections::{BTreeMap, BTreeSet};
+use verdict::Verdict;
+use verdict::failures::{FailureKind, Finding};
 
 /// One finding of one run.
 #[derive(Clone, Copy, Debug)]

@@ -2,16 +2,15 @@
 
 use super::counts::NightCounts;
 use super::journal::NightJournal;
-use super::record::RecordedFailure;
-use super::record::RunRecord;
+use super::record::{RecordedFailure, RunRecord};
 use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
 use maud::{Html, html};
-use reader::output::report::markup::{badge, document, paragraphs, sign, table};
-use reader::output::terminal::status::count;
-use reader::output::terminal::style::escaped;
-use reader::verdicts::Verdict;
 use records::values::text::printable;
+use report::page::markup::{badge, document, paragraphs, sign, table};
+use report::terminal::status::count;
+use report::terminal::style::escaped;
+use verdict::Verdict;
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let (violations, undecided) = summary.split_failures();

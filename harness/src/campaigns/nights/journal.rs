@@ -7,9 +7,8 @@ use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
 use crate::args::Shard;
 use crate::campaigns::batch::RunCommand;
-use crate::migrate;
+use crate::campaigns::migrate;
 use faults::disk::Confined;
-use reader::verdicts::Verdict;
 use records::causes::{self, MeasuredCause};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
@@ -20,6 +19,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use verdict::Verdict;
 
 /// The format version of the journal.
 const FORMAT: u32 = 2;

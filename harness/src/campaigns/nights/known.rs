@@ -4,7 +4,7 @@ use super::entry::KnownEntry;
 use super::groups::Occurrence;
 use super::plan::{NightPlan, short_hash, subject};
 use crate::campaigns::batch::RunCommand;
-use reader::verdicts::failures::{FailureKind, Signature};
+use verdict::failures::{FailureKind, Signature};
 
 /// The system, or the system and workload, that an id refers to.
 #[derive(Clone, Debug)]

@@ -11,13 +11,13 @@ use super::plan::{RunId, short_hash};
 use super::record::RunRecord;
 use crate::args::Shard;
 use faults::disk::Confined;
-use reader::output::terminal::announce;
-use reader::verdicts::Verdict;
 use records::values::exit::Failure;
+use report::terminal::announce;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+use verdict::Verdict;
 
 /// The maximum directory depth to search for shards.
 const DEPTH: usize = 4;

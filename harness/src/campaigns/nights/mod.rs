@@ -40,15 +40,16 @@ mod tests;
 
 use crate::args::OutputArgs;
 use journal::NightJournal;
-use reader::output::terminal::{self, style::Style};
-use reader::verdicts::Verdict;
 use records::record::read_json;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, write_text};
+use report::terminal;
+use report::terminal::style::Style;
 use rows::compared_nights;
 use serde_json::Value;
 use std::path::Path;
 use summary::NightSummary;
+use verdict::Verdict;
 
 /// The file name of a night's summary page.
 pub(crate) const PAGE: &str = "index.html";

@@ -5,12 +5,12 @@ use super::journal::{NightJournal, SERIES_PREFIX};
 use super::plan::RunId;
 use super::record::RunRecord;
 use super::{PAGE, series};
-use crate::migrate;
-use reader::verdicts::failures::Finding;
+use crate::campaigns::migrate;
 use records::RunFolder;
 use records::values::exit::Failure;
 use std::fs;
 use std::path::{Path, PathBuf};
+use verdict::failures::Finding;
 
 /// A run that has ended.
 #[derive(Clone, Debug)]
@@ -130,7 +130,7 @@ fn series_journals(results: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::VerdictDocument;
+    use verdict::VerdictDocument;
 
     #[test]
     fn a_run_that_only_an_old_page_names_is_a_gap() {

@@ -3,8 +3,8 @@
 use super::entry::{KnownEntry, LogPattern};
 use super::groups::{FailureGroup, Occurrence};
 use super::known::accepts;
-use reader::output::terminal::style::escaped;
 use records::values::text::printable;
+use report::terminal::style::escaped;
 use std::cmp::Reverse;
 
 /// How many entries are proposed for one failure.

@@ -4,18 +4,16 @@ use super::entry::KnownEntries;
 use super::plan::{RunId, system};
 use crate::campaigns::batch::RunCommand;
 use faults::Receipt;
-use reader::output::exhibits::plain_lines;
-use reader::verdicts::failures::{FailureKind, Finding, Reach, distinct};
-use reader::verdicts::judging::{read_cluster_events, read_plan};
-use reader::verdicts::{
-    Check, CheckName, Doubt, Subject, Verdict, VerdictDocument, Violation, explanation,
-};
 use records::RunFolder;
 use records::logs::LogReader;
 use records::values::text::{label, without_colours};
+use report::exhibits::plain_lines;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use verdict::failures::{FailureKind, Finding, Reach, distinct};
+use verdict::judging::{read_cluster_events, read_plan};
+use verdict::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument, Violation, explanation};
 
 /// How many lines of a proof are kept, and how many characters of each.
 const PROOF_LINES: usize = 8;

@@ -8,16 +8,15 @@ use super::entry::KnownEntry;
 use super::groups::{FailureGroup, group, one_per_run};
 use super::journal::{EARLIER_NIGHTS, Measurement, NightJournal};
 use super::known::objection;
-use super::proposal;
 use super::record::RunRecord;
-use super::shared;
+use super::{proposal, shared};
 use crate::campaigns::batch::{FailureRate, undecided_note};
-use reader::output::terminal::status::count;
-use reader::verdicts::Verdict;
-use reader::verdicts::failures::Signature;
+use report::terminal::status::count;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use verdict::Verdict;
+use verdict::failures::Signature;
 
 /// The highest chance of mere luck at which a failure is gone.
 const GONE_CHANCE: f64 = 0.01;

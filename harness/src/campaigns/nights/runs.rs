@@ -4,12 +4,12 @@ use super::journal::{JournalLine, JournalWriter, NightJournal};
 use super::plan::{NightPlan, RunId};
 use super::record::RunRecord;
 use crate::campaigns::batch::{RunCommand, RunOrder, Steering, suspect_classes};
-use reader::output::terminal::announce;
-use reader::verdicts::VerdictDocument;
 use records::RunFolder;
 use records::values::exit::Failure;
+use report::terminal::announce;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use verdict::VerdictDocument;
 
 /// A run in progress.
 pub(crate) struct StartedRun {

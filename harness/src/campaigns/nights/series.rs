@@ -7,15 +7,16 @@ use super::plan::{Combination, NightPlan};
 use super::rows::rows;
 use super::summary::NightSummary;
 use crate::campaigns::batch::RunCommand;
-use reader::output::terminal::style::{Style, escaped};
-use reader::output::terminal::{self, status::count};
-use reader::verdicts::Verdict;
-use reader::verdicts::failures::Gravity;
 use records::values::text::{printable, shell_path};
 use records::write_text;
+use report::terminal;
+use report::terminal::status::count;
+use report::terminal::style::{Style, escaped};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verdict::Verdict;
+use verdict::failures::Gravity;
 
 /// The name of a copy of the latest series' page.
 pub(crate) const PAGE: &str = "series.html";

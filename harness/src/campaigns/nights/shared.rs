@@ -5,7 +5,7 @@
 use super::counts::{has_passed, sought};
 use super::groups::{FailureGroup, Occurrence, one_per_run};
 use super::plan::subject;
-use reader::output::terminal::status::count;
+use report::terminal::status::count;
 use std::collections::BTreeSet;
 
 /// Names the faults that came before the failure in all runs of its latest night, and counts the passes without them.

@@ -1,20 +1,19 @@
 //! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
 
-use super::commit;
 use super::doubts::{self, OpenDoubt};
 use super::entry::KnownEntry;
 use super::journal::NightJournal;
-use super::known;
 use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{FailureRow, FailureStatus, rows};
+use super::{commit, known};
 use crate::args::Shard;
 use history::shell_word;
-use reader::output::terminal::status::count;
-use reader::verdicts::Verdict;
 use records::values::text::shell_path;
+use report::terminal::status::count;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use verdict::Verdict;
 
 /// The format version of `night.json`.
 pub(super) const FORMAT: u32 = 1;
@@ -307,8 +306,7 @@ impl<'a> NightSummary<'a> {
     /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
     /// its bar.
     pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
-        let number =
-            |value: u64| (reader::output::terminal::status::thousands(value), value as f64);
+        let number = |value: u64| (report::terminal::status::thousands(value), value as f64);
         let without_bar = |text: String| (text, 0.0);
         let missing = || without_bar("–".to_owned());
         let time = |seconds: Option<f64>| match seconds {

@@ -3,17 +3,17 @@
 use crate::args::RunArgs;
 use crate::exact;
 use plans::{Plan, Subject};
-use reader::output::terminal;
-use reader::output::terminal::progress::{Progress, busy};
-use reader::verdicts::judging::{self, read_plan};
 use records::deployment::DeploymentRecord;
 use records::record::read_json;
 use records::values::exit::Failure;
 use records::values::secrets::masked;
 use records::values::seed::Seed;
 use records::{RunFolder, moments};
+use report::terminal;
+use report::terminal::progress::{Progress, busy};
 use std::path::Path;
 use systems::compose::starts_containers;
+use verdict::judging::{self, read_plan};
 
 /// Returns the plan of the only run, or of the first run of a series.
 pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {

@@ -13,18 +13,18 @@ use crate::campaigns::nights::plan::RunId;
 use crate::campaigns::nights::record::RunRecord;
 use crate::campaigns::nights::runs::{NightRuns, StartedRun};
 use crate::campaigns::nights::series::{self, SeriesCounts};
-use crate::engine::Signals;
 use crate::exact;
+use engine::Signals;
 use plans::Plan;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, Terminal, summary};
-use reader::verdicts::trials::RunRow;
-use reader::verdicts::{VerdictDocument, judging};
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, point_latest};
+use report::terminal::style::Style;
+use report::terminal::{self, Terminal, summary};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use verdict::trials::RunRow;
+use verdict::{VerdictDocument, judging};
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 pub(crate) fn run_series(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {

@@ -2,21 +2,20 @@
 
 use crate::args::RunArgs;
 use crate::campaigns::batch::failed_code;
-use crate::engine::attempts::{self, Attempt};
-use crate::engine::{self, RunResult, Signals};
 use crate::exact;
+use engine::attempts::{self, Attempt};
+use engine::{RunResult, Signals};
 use plans::{Plan, Request};
-use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, Terminal, status, summary};
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::judging;
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::plan::ClaimPlan;
 use records::values::exit::{Exit, Failure};
+use report::terminal::style::Style;
+use report::terminal::{self, Terminal, status, summary};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use verdict::{VerdictDocument, judging};
 
 /// Executes the only run of a command, and prints its summary.
 pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {

@@ -2,11 +2,10 @@
 
 use super::settings::DrawnSetting;
 use crate::campaigns::batch::RunCommand;
-use faults::class_name;
-use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
+use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger, class_name};
 use plans::{Plan, schedule_text, scripts_text};
-use reader::output::terminal::status::count;
 use records::values::duration;
+use report::terminal::status::count;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

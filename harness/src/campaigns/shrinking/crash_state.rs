@@ -2,10 +2,11 @@
 
 use crate::args::ShrinkArgs;
 use crate::campaigns::runs::retest::{PlaySettings, measure_rate};
-use reader::output::terminal::{self, style::Style};
-use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use report::terminal;
+use report::terminal::style::Style;
+use verdict::failures::Finding;
 
 /// Measures and prints how often the run in `folder` has the `wanted` failure.
 pub(super) fn measure(

@@ -5,18 +5,18 @@ use super::requests;
 use super::trial::{CONFIRMATIONS, Goal, Trial, Trials, is_over};
 use crate::args::ShrinkArgs;
 use crate::campaigns::batch::{Jobs, RunOrder, drive, trials};
-use crate::engine::Signals;
+use engine::Signals;
 use faults::disk::Confined;
 use plans::Subject;
-use reader::output::terminal::announce;
-use reader::verdicts::failures::{Finding, Reach};
-use reader::verdicts::trials::{RunRow, SoughtFailure, TrialOutcome};
-use reader::verdicts::{Verdict, VerdictDocument, explanation, judging};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
+use report::terminal::announce;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use verdict::failures::{Finding, Reach};
+use verdict::trials::{RunRow, SoughtFailure, TrialOutcome};
+use verdict::{Verdict, VerdictDocument, explanation, judging};
 
 /// After this many consecutive runs that could not be judged, the environment is considered broken.
 const MAX_ERRORS: usize = 6;

@@ -34,12 +34,12 @@ use execution::{Ending, RealTrials};
 use faults::Receipt;
 use plans::Plan;
 use publish::FailedRun;
-use reader::output::terminal::announce;
-use reader::verdicts::failures::{Finding, Gravity};
-use reader::verdicts::judging;
 use records::values::exit::{Exit, Failure};
 use records::values::text::shell_path;
 use records::{Observation, RunFolder};
+use report::terminal::announce;
+use verdict::failures::{Finding, Gravity};
+use verdict::judging;
 
 /// How many of the likeliest schedules are first tried in a coarse form.
 const LIKELIEST_STARTS: usize = 4;

@@ -6,17 +6,19 @@ use super::search::{FaultlessRuns, Shrunk};
 use super::steps::{side_effects, steps};
 use super::trial::{CONTROL_RUNS, Trial};
 use plans::Plan;
-use reader::output::report::{self, markdown::escape};
-use reader::output::terminal::{self, status::count, style::Style};
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::Finding;
 use records::causes::{self, MeasuredCause};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
 use records::{RunFolder, point_latest, write_text, write_unmasked};
+use report::page::markdown::escape;
+use report::terminal::status::count;
+use report::terminal::style::Style;
+use report::{page, terminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use verdict::VerdictDocument;
+use verdict::failures::Finding;
 
 /// The run that is shrunk.
 pub(super) struct FailedRun {
@@ -92,7 +94,7 @@ fn record_cause(shrunk: &Shrunk, run: &FailedRun) -> Result<Option<MeasuredCause
         example: example.run.clone(),
     };
     causes::record(&run.folder, cause.clone())?;
-    report::write(&run.folder).map_err(|error| Failure::environment(error.to_string()))?;
+    page::write(&run.folder).map_err(|error| Failure::environment(error.to_string()))?;
     crate::campaigns::nights::refresh_page(&run.folder);
     Ok(Some(cause))
 }

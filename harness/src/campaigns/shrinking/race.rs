@@ -3,10 +3,10 @@
 use super::execution::{RealTrials, StartedRun};
 use super::trial::{Goal, Trial, contenders, is_over};
 use crate::campaigns::batch::{Campaign, Demand, RunEnd, RunOrder};
-use reader::verdicts::VerdictDocument;
 use records::values::exit::Failure;
 use std::cmp::Reverse;
 use std::time::Instant;
+use verdict::VerdictDocument;
 
 pub(super) struct Race<'r, 'a> {
     real: &'r mut RealTrials<'a>,

@@ -16,7 +16,6 @@ use crate::campaigns::runs::first_plan;
 use fake_environment::FakeEnvironment;
 use faults::{MomentLog, Nemesis, Random, Receipt};
 use plans::{Plan, Subject};
-use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use records::values::exit::Failure;
 use records::{Observation, RunFolder, moments, write_text};
 use serde_json::{Value, json};
@@ -24,6 +23,7 @@ use std::future::ready;
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
+use verdict::failures::{FailureKind, Finding, Gravity, Signature};
 
 const SEEDS: Range<usize> = 66..91;
 /// How many faults before a failure go into the schedules of `shrink`.

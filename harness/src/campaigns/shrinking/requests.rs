@@ -10,13 +10,13 @@
 use super::candidate::{Candidate, Variant, removals};
 use faults::Random;
 use history::{Nanos, Operation, Outcome};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging::CheckInput;
 use records::RunFolder;
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verdict::failures::Finding;
+use verdict::judging::CheckInput;
 use workloads::api::{self, Difference, Script, Step};
 
 /// The most random parts that are drawn for a run, and the chances in percent with which they keep a request.

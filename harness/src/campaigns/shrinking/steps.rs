@@ -4,10 +4,10 @@
 use super::candidate::Candidate;
 use faults::{Entry, Heal, Partition, PartitionShape, PeerScope, Target, Trigger};
 use plans::{ClientCounts, Plan};
-use reader::output::terminal::status::count;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::{VerdictDocument, explanation};
 use records::values::duration::text;
+use report::terminal::status::count;
+use verdict::failures::Finding;
+use verdict::{VerdictDocument, explanation};
 
 /// The number of the step that waits for a healthy cluster. The faults follow it.
 const WAIT_STEP: u64 = 3;

@@ -1,12 +1,12 @@
 //! The runs of one candidate, and the rules that say when they are enough.
 
 use super::candidate::{Candidate, Variant};
-use reader::output::terminal::status::count;
-use reader::verdicts::VerdictDocument;
 use records::values::duration;
 use records::values::exit::Failure;
+use report::terminal::status::count;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use verdict::VerdictDocument;
 use workloads::api::Difference;
 
 /// How many runs confirm the result, and how many of them must fail.

@@ -4,14 +4,14 @@ mod groups;
 
 use crate::args::{ListArgs, ListTopic};
 use faults::Fault;
-use reader::commands::pager;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, listing, status};
-use reader::verdicts::judging::read_verdict;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, list_runs};
+use report::commands::pager;
+use report::terminal::style::Style;
+use report::terminal::{self, listing, status};
 use std::io::IsTerminal;
 use std::path::Path;
+use verdict::judging::read_verdict;
 
 /// Prints the list that `args` names.
 pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {

@@ -2,10 +2,10 @@
 //! fails, and the steps that break the promise.
 
 use clients::reference::simulate::ShrunkEpisode;
-use reader::output::exhibits;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::summary;
-use reader::verdicts::{Verdict, VerdictDocument};
+use report::exhibits;
+use report::terminal::style::Style;
+use report::terminal::summary;
+use verdict::{Verdict, VerdictDocument};
 
 /// A longer story is followed by its headline again.
 const SCREEN_LINES: usize = 20;

@@ -5,10 +5,10 @@ pub(super) mod episode;
 use crate::args::SimulateArgs;
 use crate::store;
 use clients::reference::simulate::{Layers, Simulation};
-use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, summary};
-use reader::verdicts::{Seconds, VerdictDocument};
 use records::values::exit::{Exit, Failure};
+use report::terminal::style::Style;
+use report::terminal::{self, summary};
+use verdict::{Seconds, VerdictDocument};
 
 /// Runs the simulation, judges it and prints the result.
 ///

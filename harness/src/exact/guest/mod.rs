@@ -11,12 +11,12 @@ mod instructions;
 
 use super::channel::{self, Channel, GuestOutcome, Job, Word};
 use super::screen::console_line;
-use crate::engine::{self, Signals};
-use reader::output::terminal;
+use engine::Signals;
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::limits::{Limit, LimitNote};
 use records::values::exit::{Exit, Failure};
+use report::terminal;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

@@ -1,7 +1,7 @@
 //! Prints the results of `harness client`, as text or as JSON. `cluster/docs/scripting.md` lists the fields.
 
-use reader::output::terminal::{to_stderr, to_stdout};
 use records::values::exit::{Exit, Failure};
+use report::terminal::{to_stderr, to_stdout};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use workloads::StoreEntry;

@@ -4,8 +4,8 @@
 
 use super::endpoints::Endpoints;
 use history::NodeId;
-use reader::output::terminal::to_stdout;
 use records::values::exit::{Exit, Failure};
+use report::terminal::to_stdout;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

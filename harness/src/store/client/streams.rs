@@ -2,10 +2,10 @@
 
 use super::printer::{Printer, entry_json, entry_line};
 use super::shell::ShellClient;
-use crate::engine::StopHandlers;
+use engine::StopHandlers;
 use nix::poll::{PollFd, PollFlags, poll};
-use reader::output::terminal::to_stderr;
 use records::values::exit::{Exit, Failure};
+use report::terminal::to_stderr;
 use serde_json::json;
 use std::os::fd::AsFd;
 use std::time::Duration;

@@ -34,7 +34,7 @@ fn every_advised_command_is_accepted() {
         let parsed = args::parse(line.split(' ').map(OsString::from));
         let cli = parsed.unwrap_or_else(|failure| panic!("`{}`: {failure}", &found[1]));
         if let Ok(Command::Help(help)) = cli.map(|cli| cli.command) {
-            reader::manual!("..").help(args::command(), help.topic.as_deref()).unwrap();
+            report::manual!("..").help(args::command(), help.topic.as_deref()).unwrap();
         }
         count += 1;
     }

@@ -6,13 +6,13 @@
 mod nodes;
 mod words;
 
-use crate::engine::Signals;
+use engine::Signals;
 use history::NodeId;
 use nodes::Cluster;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::view::{ClusterScreen, is_sure_leader};
-use reader::output::terminal::{self, to_stdout};
 use records::values::exit::{Exit, Failure};
+use report::terminal::style::Style;
+use report::terminal::view::{ClusterScreen, is_sure_leader};
+use report::terminal::{self, to_stdout};
 use std::io::{BufRead, IsTerminal};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;

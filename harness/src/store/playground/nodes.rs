@@ -2,10 +2,10 @@
 
 use super::NODES;
 use super::words::Fault;
-use crate::engine::observer::Observer;
-use crate::engine::{self, Options, live_view};
 use deploy::Deployment;
 use deploy::supervisor::Supervisor;
+use engine::observer::Observer;
+use engine::{Options, live_view};
 use faults::{Heal, Link, NetworkPlan};
 use history::{Header, Nanos, NodeId};
 use nix::fcntl::OFlag;

@@ -51,7 +51,7 @@ fn each_version_that_is_promised_or_written_has_a_sample() {
         unpack(&stored, archive);
     }
     let mut samples = versions_in(stored.directory.path());
-    samples.extend(versions_in(&repository().join("harness/reader/testdata/report")));
+    samples.extend(versions_in(&repository().join("harness/testdata/runs")));
 
     // A short night shows which versions this build writes. Its run may be too short to be valid, and exit with 2.
     let fresh = Place::new();

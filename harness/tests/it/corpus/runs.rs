@@ -56,8 +56,7 @@ fn stored_runs_keep_their_verdicts() {
         commands.push(format!("check runs/{name}{model}"));
     }
     commands.extend(["check report/valid", "check report/invalid"].map(String::from));
-    for (original, link) in [("examples", "examples"), ("harness/reader/testdata/report", "report")]
-    {
+    for (original, link) in [("examples", "examples"), ("harness/testdata/runs", "report")] {
         let link = place.directory.path().join(link);
         std::os::unix::fs::symlink(repository().join(original), link).unwrap();
     }
@@ -82,7 +81,7 @@ fn real_traces_keep_their_ids() {
     let place = Place::new();
     let cluster = unpack(&place, "runs/crash-by-signal").join("cluster.jsonl");
     let observations = fs::read_to_string(&cluster).unwrap();
-    let traces = repository().join("harness/reader/testdata/traces");
+    let traces = repository().join("harness/verdict/testdata/traces");
 
     let mut rows = String::new();
     for name in names(&traces) {

@@ -229,7 +229,7 @@ fn shell(place: &Place, script: &str) -> (i32, String) {
     let mut command = Command::new("sh");
     command.args(["-ec", &format!("exec 2>&1\n{script}")]).current_dir(place.directory.path());
     command.stdin(Stdio::null()).env("PATH", &*PATH).env("COLUMNS", "80").env("TERM", "xterm");
-    command.env("STORED", concat!(env!("CARGO_MANIFEST_DIR"), "/reader/testdata/report/invalid"));
+    command.env("STORED", concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/runs/invalid"));
     // Nothing may reach the summary of the job, or the repository, in which the tests run.
     for variable in
         ["GITHUB_STEP_SUMMARY", "GITHUB_ACTIONS", "GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"]

@@ -124,7 +124,7 @@ fn verbose_adds_a_log_on_stderr_and_changes_nothing_else() {
     for words in ["check -q h\x1b[2J --verbose", "-v check -q h\x1b[2J"] {
         let left = place.harness(words);
         assert_eq!((left.code, &left.stdout), (plain.code, &plain.stdout));
-        let logged = "s reader::commands::check] judging h\\u{1b}[2J";
+        let logged = "s report::commands::check] judging h\\u{1b}[2J";
         assert!(left.stderr.contains(logged), "{}", left.stderr);
         assert!(left.stderr.lines().all(|line| line.starts_with('[')), "{}", left.stderr);
     }

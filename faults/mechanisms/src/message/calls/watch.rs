@@ -4,12 +4,11 @@ use super::decode;
 use super::decode::DecodedRequest;
 use super::stops::Stops;
 use crate::message::frame::payload;
-use faults::classes::{OwnClass, registry};
 use faults::disk::{Sightings, WatchCommand};
 use faults::message::calls::{
     CallEvent, CallRecord, Position, RaftAnswer, RaftCall, RaftLayout, RaftRequest,
 };
-use faults::{Capability, Link, Moment, class_name};
+use faults::{Link, Moment};
 use history::{Nanos, NodeId};
 use http::HeaderMap;
 use parking_lot::Mutex;
@@ -76,23 +75,9 @@ impl CallWatch {
         self.record_for_raft(CallEvent::Exit { node });
     }
 
-    /// Records a fault that is about to begin, if Raft's rules do not hold under it. The commands of a system's own class
-    /// could do anything, unless they only take a snapshot or transfer the leadership.
-    pub fn note_fault(&self, fault: &str, targets: &[NodeId]) {
-        let Some(class) = registry::by_name(fault) else { return };
-        let is_harmless = [class_name::SNAPSHOT, class_name::TRANSFER].contains(&fault);
-        let nodes = if class.class().damages_files || fault == OwnClass::WIPE {
-            targets.to_vec()
-        } else if class.class().power == Capability::Membership
-            || (class.class().is_own && !is_harmless)
-        {
-            Vec::new()
-        } else {
-            return;
-        };
-        if !targets.is_empty() {
-            self.record_for_raft(CallEvent::Forgetting { fault: fault.to_owned(), nodes });
-        }
+    /// Records that a fault is about to begin under which Raft's rules do not hold for `nodes`. Empty means all nodes.
+    pub fn note_forgetting(&self, fault: &str, nodes: Vec<NodeId>) {
+        self.record_for_raft(CallEvent::Forgetting { fault: fault.to_owned(), nodes });
     }
 
     /// Records that messages may have passed unread.

@@ -10,14 +10,14 @@ use super::plan::{Combination, NightPlan};
 use super::record::RunRecord;
 use crate::args::{HuntArgs, OutputArgs};
 use crate::campaigns::batch::RunCommand;
-use crate::engine::Signals;
-use reader::output::report::markdown::table;
-use reader::output::terminal;
-use reader::verdicts::Verdict;
+use engine::Signals;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
+use report::page::markdown::table;
+use report::terminal;
 use serde::Serialize;
 use std::collections::BTreeSet;
+use verdict::Verdict;
 
 /// The runs of one bug, or of the correct cluster.
 #[derive(Serialize)]

@@ -377,7 +377,7 @@ fn only_a_pattern_tells_two_source_lines_of_one_function_apart() {
 
 #[test]
 fn the_record_of_a_valid_run_has_the_size_of_its_cluster() {
-    let runs = Path::new(env!("CARGO_MANIFEST_DIR")).join("reader/testdata/report");
+    let runs = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/runs");
     // `valid` is the name of a recorded run in that folder, whose plan has five nodes.
     let document = VerdictDocument::of("valid", vec![Check::new("crashes", Verdict::Valid, "")]);
     let id = RunId { repetition: 0, combination: 0 };

@@ -1,8 +1,8 @@
 //! Follows distinct failures through nights: their ids, entries, measured causes and passes.
 
 use super::*;
-use reader::verdicts::Reason;
 use records::causes::{self, MeasuredCause};
+use verdict::Reason;
 
 const STALE: &str = "stale-read";
 const LOSS: &str = "lost-write";

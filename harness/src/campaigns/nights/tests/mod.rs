@@ -16,11 +16,11 @@ use super::{formats, html, plan_file::parse};
 use crate::args::Shard;
 use crate::campaigns::batch::RunCommand;
 use crate::campaigns::nights::merge::merge;
-use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
-use reader::verdicts::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument};
 use records::values::seed::Seed;
 use serde_json::json;
 use std::path::Path;
+use verdict::failures::{FailureKind, Finding, Gravity, Signature};
+use verdict::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument};
 
 /// Returns the header of a night that began on this `day` of January. Day 3 tests the commit `c3`.
 fn header(day: u8, shard: Shard) -> NightHeader {

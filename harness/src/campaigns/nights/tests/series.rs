@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::campaigns::nights::series::{counts, plan, screen, summary};
-use reader::output::terminal::style::Style;
-use reader::verdicts::failures::Finding;
+use report::terminal::style::Style;
 use serde_json::json;
+use verdict::failures::Finding;
 
 /// Returns a run in the folder `name` with wrong answers of these kinds, after a kill.
 fn document(name: &str, kinds: &[&str]) -> VerdictDocument {

@@ -5,12 +5,12 @@ use super::counts::RunCounts;
 use super::evidence::Evidence;
 use super::original::Original;
 use super::sample::{Length, Sample};
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::RunFolder;
 use records::values::exit::Exit;
 use std::slice;
+use verdict::VerdictDocument;
+use verdict::failures::Finding;
+use verdict::trials::{SoughtFailure, TrialOutcome};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {

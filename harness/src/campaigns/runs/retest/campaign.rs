@@ -6,13 +6,13 @@ use super::original::Original;
 use super::sample::Length;
 use super::scope::Scope;
 use crate::campaigns::batch::trials;
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::trials::{RunRow, TrialOutcome};
 use records::RunFolder;
 use records::values::exit::Exit;
 use std::slice;
 use std::time::Duration;
+use verdict::VerdictDocument;
+use verdict::failures::Finding;
+use verdict::trials::{RunRow, TrialOutcome};
 
 /// A run to play.
 #[derive(Clone, Debug)]

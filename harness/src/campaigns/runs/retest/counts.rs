@@ -1,9 +1,9 @@
 //! Counts the runs of a retest, and decides when they are enough and what they show.
 
 use crate::campaigns::batch::FailureRate;
-use reader::verdicts::trials::TrialOutcome;
 use records::values::exit::Exit;
 use serde::Serialize;
+use verdict::trials::TrialOutcome;
 
 /// The accepted chance of calling a failure fixed that is still there.
 const RISK: f64 = 0.01;

@@ -8,11 +8,11 @@ use super::original::Original;
 use super::sample::{Member, Sample};
 use super::scope::{FailedRun, Scope, copy_of};
 use crate::campaigns::batch::{FailureRate, failed_code, suspect_classes, trials};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
-use reader::verdicts::trials::{RunRow, SoughtFailure};
 use records::{RunFolder, causes};
 use std::collections::{BTreeMap, BTreeSet};
+use verdict::failures::Finding;
+use verdict::judging;
+use verdict::trials::{RunRow, SoughtFailure};
 
 /// The earlier runs of one system, as they bear on one failure.
 pub(super) struct Evidence<'a> {

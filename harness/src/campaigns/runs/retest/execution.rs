@@ -7,13 +7,13 @@ use super::summary::{self, Summary};
 use super::{old_code, states};
 use crate::args::RetestArgs;
 use crate::campaigns::batch::FailureRate;
-use reader::output::terminal::style::Style;
-use reader::output::terminal::{self, announce};
-use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use report::terminal::style::Style;
+use report::terminal::{self, announce};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verdict::failures::Finding;
 
 /// Replays the failed runs of the `scope`, which has at least one, and prints which of their failures are fixed.
 pub(crate) fn execute(mut scope: Scope, args: &RetestArgs) -> Result<Exit, Failure> {

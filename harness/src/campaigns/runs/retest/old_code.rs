@@ -9,8 +9,8 @@ use super::player::{Player, plan_in};
 use super::scope::{FailedRun, Scope, copy_of};
 use crate::campaigns::batch::failed_code;
 use crate::exact::CodeCopy;
-use reader::output::terminal::announce;
 use records::values::exit::{Exit, Failure};
+use report::terminal::announce;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

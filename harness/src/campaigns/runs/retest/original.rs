@@ -2,14 +2,13 @@
 
 use super::scope::FailedRun;
 use faults::class_name;
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
-use reader::verdicts::trials::RunRow;
 use records::limits::{self, Limit, LimitNote};
 use records::{LineFile, RunFolder};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verdict::failures::Finding;
+use verdict::trials::RunRow;
+use verdict::{VerdictDocument, judging};
 
 /// A replay may have so many times fewer successes than its original, because a fix can cost speed.
 const TOLERANCE: f64 = 4.0;

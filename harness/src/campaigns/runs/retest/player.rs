@@ -7,20 +7,20 @@ use crate::campaigns::batch::{
     Campaign, Demand, Jobs, RunCommand, RunEnd, RunOrder, drive, failed_code,
 };
 use crate::campaigns::runs::planning::{recorded_plan, replay_plan};
-use crate::engine::crash_states::KeptStateTrials;
-use crate::engine::{self, Signals};
+use engine::Signals;
+use engine::crash_states::KeptStateTrials;
 use plans::Plan;
-use reader::output::terminal::announce;
-use reader::verdicts::{explanation, judging};
 use records::event::NullSink;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{ResultsError, RunFolder};
+use report::terminal::announce;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use verdict::{explanation, judging};
 
 /// The most replays for each processor. All of them count, so a retest takes what the machine bears.
 const RUNS_PER_PROCESSOR: usize = 4;

@@ -7,11 +7,11 @@ use super::campaign::Replay;
 use super::counts::{MAX_WASTED, MIN_PASSES, RunCounts};
 use super::original::Original;
 use crate::campaigns::batch::FailureRate;
-use reader::verdicts::VerdictDocument;
-use reader::verdicts::failures::{Finding, Reach};
-use reader::verdicts::trials::{SoughtFailure, TrialOutcome};
 use records::RunFolder;
 use std::time::Duration;
+use verdict::VerdictDocument;
+use verdict::failures::{Finding, Reach};
+use verdict::trials::{SoughtFailure, TrialOutcome};
 
 /// A replay that ends early lasts so many times as long as the failure took to show, and [`MARGIN`] more.
 const MARGIN_FACTOR: f64 = 1.5;

@@ -2,11 +2,11 @@
 
 use super::counts::StateCounts;
 use crate::campaigns::nights::past::{PastRun, PastRuns};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::judging;
 use records::RunFolder;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use verdict::failures::Finding;
+use verdict::judging;
 
 /// What a retest knows before its first replay.
 #[derive(Clone, Default)]

@@ -7,16 +7,17 @@ use super::counts::{RunCounts, StateCounts};
 use super::player::Player;
 use super::scope::Scope;
 use crate::campaigns::batch::FailureRate;
-use crate::engine::crash_states::{KeptState, KeptStateTrials};
-use reader::output::terminal::{announce, status::count};
-use reader::verdicts::failures::Finding;
-use reader::verdicts::trials::TrialOutcome;
-use reader::verdicts::{VerdictDocument, judging};
+use engine::crash_states::{KeptState, KeptStateTrials};
 use records::RunFolder;
 use records::crash_states::TrialResult;
 use records::values::exit::Exit;
+use report::terminal::announce;
+use report::terminal::status::count;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use verdict::failures::Finding;
+use verdict::trials::TrialOutcome;
+use verdict::{VerdictDocument, judging};
 
 /// The most states that are tried for one failure.
 const MOST_STATES: usize = 4;

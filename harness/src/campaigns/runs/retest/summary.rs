@@ -4,15 +4,15 @@ use super::answer::{Answer, Obstacle, Status};
 use super::campaign::{OtherFailure, Retest};
 use super::counts::{RunCounts, StateCounts};
 use crate::campaigns::batch::FailureRate;
-use reader::output::terminal::status::count;
-use reader::output::terminal::style::{Style, escaped};
-use reader::verdicts::failures::{Finding, Gravity};
 use records::RunFolder;
 use records::values::duration;
 use records::values::text::{printable, shell_path};
+use report::terminal::status::count;
+use report::terminal::style::{Style, escaped};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use verdict::failures::{Finding, Gravity};
 
 /// The least `--count` that is advised for measuring a rare failure.
 const LEAST_COUNT: usize = 20;

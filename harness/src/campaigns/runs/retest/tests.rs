@@ -8,9 +8,6 @@ use crate::campaigns::batch::{FailureRate, failed_code, trials};
 use crate::campaigns::nights::past::{PastRun, PastRuns};
 use faults::Random;
 use plans::{Plan, Request};
-use reader::verdicts::failures::{Finding, Gravity};
-use reader::verdicts::trials::RunRow;
-use reader::verdicts::{Check, OutcomeCounts, Verdict, VerdictDocument};
 use records::RunFolder;
 use records::limits::{Limit, LimitNote};
 use records::values::exit::Exit;
@@ -19,6 +16,9 @@ use serde_json::{from_value, json};
 use std::sync::LazyLock;
 use std::time::Duration;
 use tempfile::TempDir;
+use verdict::failures::{Finding, Gravity};
+use verdict::trials::RunRow;
+use verdict::{Check, OutcomeCounts, Verdict, VerdictDocument};
 
 /// Gives the words of a replay, from the number of its original and its own number.
 ///

@@ -2,7 +2,7 @@
 
 use super::store::{Bug, Code, Speed, Store};
 use crate::campaigns::runs::retest::Replay;
-use crate::engine::tests::simulation::{SimulatedRun, Simulation};
+use engine::simulation::{SimulatedRun, Simulation};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -8,10 +8,10 @@ use crate::campaigns::nights::journal::{NightHeader, NightJournal};
 use crate::campaigns::nights::plan::RunId;
 use crate::campaigns::nights::record::RunRecord;
 use crate::campaigns::nights::{overview, plan_file, proposed_entries};
-use reader::verdicts::Verdict;
 use records::values::seed::Seed;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use verdict::Verdict;
 
 const FIRST_SEEDS: [u64; 2] = [1, 2];
 const NEXT_SEEDS: [u64; 2] = [3, 4];

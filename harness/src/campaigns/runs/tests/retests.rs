@@ -7,10 +7,10 @@ use crate::campaigns::batch::failed_code;
 use crate::campaigns::nights::past::{PastRun, PastRuns};
 use crate::campaigns::runs::retest::{Retest, Scope, Status};
 use faults::disk::Confined;
-use reader::verdicts::failures::Finding;
 use records::RunFolder;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use verdict::failures::Finding;
 
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
 /// The replays of the old code have other timings than those of the edited code, which may be the same.

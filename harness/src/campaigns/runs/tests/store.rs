@@ -1,11 +1,11 @@
 //! A simulated store with planted bugs, and the edits that its author makes.
 
-use crate::engine::tests::simulation::{Call, Reply};
+use engine::simulation::{Call, Reply};
 use history::NodeId;
-use reader::verdicts::failures::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+use verdict::failures::Finding;
 use workloads::{KvAnswer, KvOperation};
 
 /// The slow store is overloaded if its queue takes this long.

@@ -10,9 +10,9 @@ use super::steps::{fault, steps};
 use super::trial::{Goal, Trial, Trials, is_over};
 use crate::campaigns::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
-use reader::verdicts::failures::{FailureKind, Finding, Gravity, Signature};
 use records::values::exit::Failure;
 use std::time::Duration;
+use verdict::failures::{FailureKind, Finding, Gravity, Signature};
 
 fn calm_plan() -> plans::Plan {
     RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap()
@@ -514,7 +514,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
         .unwrap();
     let mut faults = start(&["partition"]).faults;
     faults[0].how = serde_json::json!({"from": "map"});
-    let example = reader::verdicts::VerdictDocument::provisional("run");
+    let example = verdict::VerdictDocument::provisional("run");
     let failure = Finding::new(Signature::new(FailureKind::Crash, ""), Gravity::Crash, "");
     let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example, &failure);
     assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");

@@ -78,7 +78,7 @@ fn salvage(
     id: u64,
     file: &Path,
 ) -> Result<backup_files::Summary, backup_files::BackupError> {
-    use reader::output::terminal::progress::{Progress, busy};
+    use report::terminal::progress::{Progress, busy};
     let _progress = Progress::start(false, busy("Copying", data.display().to_string()));
     backup_files::salvage(data, id, file)
 }

@@ -8,8 +8,8 @@ mod text;
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;
-use crate::engine::StopHandlers;
 use crate::store::node::backup_files::{self, BackupError, Source};
+use engine::StopHandlers;
 use records::values::exit::{Exit, Failure};
 use std::io::ErrorKind;
 use std::path::PathBuf;

@@ -1,10 +1,10 @@
 //! Describes backups, restores and their progress in words.
 
 use crate::store::node::backup_files::{Progress, Restored, Summary, Target};
-use reader::output::terminal::program;
-use reader::output::terminal::progress::{self as screen, busy};
-use reader::output::terminal::status::count;
 use records::values::text::shell_path;
+use report::terminal::progress::busy;
+use report::terminal::status::count;
+use report::terminal::{program, progress as screen};
 use std::fmt::Write as _;
 use std::path::Path;
 

@@ -1,0 +1,579 @@
+//! Judges a run folder or a history from a file.
+//!
+//! `harness run` judges the run with this module at its end, and `harness check` can do so again at any time with the
+//! same result. This module reads the files and passes their contents to the pure checks of [`crate`]. The
+//! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
+//!
+//! If the harness was killed, the folder is judged by what it contains. Complete lines count, and a torn last line
+//! does not. `inventory` finds the files that were damaged later.
+
+pub mod certificate;
+pub mod crash_states;
+mod figures;
+mod input;
+mod inventory;
+mod limited;
+mod load;
+mod locate;
+mod marks;
+mod memory;
+mod model;
+mod open;
+mod readings;
+pub mod shortfall;
+mod streamed;
+
+pub use figures::counts;
+pub use input::{is_native, name as input_name};
+pub use limited::ReadLimits;
+pub use load::recorded_directory;
+pub use load::{CheckInput, original_directory, read_cluster_events, read_plan};
+pub use locate::locate;
+pub use memory::resident as resident_bytes;
+pub use model::model_flag;
+pub use model::try_model;
+pub use open::STDIN;
+
+use super::checks::coverage;
+use super::checks::power::note_unseen_answers;
+use super::evidence::Evidence;
+use super::evidence::facts::Facts;
+use super::evidence::injection::injections;
+use super::failures::Finding;
+use super::{annotations, checks, migrate};
+use crate::{Check, CheckName, Doubt, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation};
+use checker::{Halt, Limits, Order};
+use faults::disk::Confined;
+use figures::{harness_facts, seconds};
+use history::{FieldName, Format, Header, History};
+use records::plan::{self, OwnWorkload};
+use records::values::duration;
+use records::values::exit::Failure;
+use records::{self, Observed, RunFolder, write_json};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use workloads::{DecodeError, ExternalModel, JudgeOptions, Workload};
+
+/// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
+/// starting the thread would take longer than counting.
+const MANY_OPERATIONS: usize = 100_000;
+
+/// The options for judging a run or history.
+#[derive(Clone, Debug)]
+pub struct CheckOptions {
+    /// Overrides the workload in the header.
+    pub workload: Option<String>,
+    /// Overrides the initial value of keys in the header.
+    pub initial: Option<Value>,
+    /// Overrides the promised consistency model in the header.
+    pub consistency: Option<String>,
+    /// Whether every failed compare-and-set counts as a mismatch.
+    pub cas_fail_observes: bool,
+    /// The format of a history file; `None` to detect it.
+    pub format: Option<Format>,
+    /// Whether each value of a foreign history is a pair of a key and a value.
+    pub independent: bool,
+    /// The meanings of a foreign history's fields that do not have their usual names.
+    pub fields: Vec<FieldName>,
+    /// The answers and errors that stand for an absent value in a foreign history.
+    pub absent: Vec<Value>,
+    /// Further files that belong to the same history.
+    pub joined: Vec<PathBuf>,
+    /// Whether to return a legal order of the operations of each valid key.
+    pub certify: bool,
+    /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
+    pub prove: bool,
+    /// The time limit of reading a file and of the search. The verdict is unknown for keys that are undecided by then.
+    pub budget: Duration,
+    /// The memory limit of the whole process, including the history, in bytes.
+    pub memory_bytes: u64,
+    /// Set to true to stop the search early, for example after a signal. Undecided keys then stay unknown.
+    pub cancelled: Arc<AtomicBool>,
+}
+
+impl Default for CheckOptions {
+    fn default() -> Self {
+        Self {
+            workload: None,
+            initial: None,
+            consistency: None,
+            cas_fail_observes: false,
+            format: None,
+            independent: false,
+            fields: Vec::new(),
+            absent: Vec::new(),
+            joined: Vec::new(),
+            certify: false,
+            prove: false,
+            budget: Duration::from_secs(60),
+            memory_bytes: 2 << 30,
+            cancelled: Arc::default(),
+        }
+    }
+}
+
+impl CheckOptions {
+    fn unlimited() -> Self {
+        Self { budget: Duration::MAX, memory_bytes: u64::MAX, ..Self::default() }
+    }
+}
+
+/// The contents of a run or history, and its verdict.
+#[derive(Debug)]
+pub struct CheckOutput {
+    /// The files that were judged.
+    pub recorded: CheckInput,
+    /// The verdict.
+    pub document: VerdictDocument,
+    /// A legal order of the operations of each valid key, if requested.
+    pub orders: Vec<Order>,
+}
+
+/// Judges a history file with the workload's check only. The other checks need a run folder.
+///
+/// # Errors
+/// When the file cannot be read, or is not a history of a known workload.
+pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    read_and_judge(path, options, None, &|_| ())
+}
+
+/// Judges a history file. A large file of transactions is judged as it streams in. Any other is read into memory
+/// first, and passed to `on_read` before it is judged.
+pub fn read_and_judge(
+    path: &Path,
+    options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
+    on_read: &dyn Fn(&CheckInput),
+) -> Result<CheckOutput, Failure> {
+    let limits = ReadLimits::new(options);
+    if model.is_none()
+        && let Some(output) = streamed::judge(path, &limits)
+    {
+        return Ok(output);
+    }
+    let history = input::read(path, &limits);
+    // Reaching a limit while reading gives a verdict, so it takes precedence over the read error.
+    if let Some(output) = unread(path, CheckName::History, &limits) {
+        return Ok(output);
+    }
+    let recorded = CheckInput::of_file(path, history?, &limits).with_model(model);
+    on_read(&recorded);
+    let (document, orders) = judge_since(&recorded, None, options, limits.started)?;
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an unknown verdict if reading was cut short by the time or memory limit.
+pub fn unread(path: &Path, name: CheckName, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let (message, hint) = why_unread(limits.options, limits.halt()?, "harness check … ");
+    let check = Check::doubted(name, Doubt::suspicious(message, hint));
+    let name = input::name(path);
+    let document = VerdictDocument::of(&name, vec![check]);
+    let history =
+        History::from_events(Header::new("unread"), Vec::new(), history::Order::Time).ok()?;
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(name, history),
+        document,
+        orders: Vec::new(),
+    })
+}
+
+/// Returns the message and the hint for a file whose reading was cut short. `command` precedes the flag in the hint.
+fn why_unread(options: &CheckOptions, halt: Halt, command: &str) -> (String, String) {
+    let (reason, hint) = match halt {
+        Halt::Bytes => (
+            format!(
+                "the memory limit of {} MiB was reached",
+                options.memory_bytes.min(records::values::memory::allowed_bytes()) >> 20
+            ),
+            format!("allow more memory: `{command}--memory 8GiB`"),
+        ),
+        _ => (stop_reason(options), format!("allow more time: `{command}--budget 10m`")),
+    };
+    (format!("{reason} before the whole file was read"), hint)
+}
+
+/// Judges a run folder with all checks. If the folder says that the run failed, its files may be incomplete. The
+/// verdict is then an error, unless there is a violation.
+///
+/// # Errors
+/// When the folder does not contain a run, or when an operation does not belong to the workload.
+pub fn judge_folder(folder: &RunFolder, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    judge_folder_of(folder, OwnWorkload::default(), options)
+}
+
+/// Like [`judge_folder`], for a run whose workload cannot be found by the name in the folder.
+pub fn judge_folder_of(
+    folder: &RunFolder,
+    own: OwnWorkload,
+    options: &CheckOptions,
+) -> Result<CheckOutput, Failure> {
+    let mut recorded = CheckInput::from_folder(folder)?.with_model(own.model);
+    if let Some(plan) = &mut recorded.plan {
+        plan.own_workload = own;
+    }
+    judge_run(folder, recorded, options, Instant::now())
+}
+
+/// Judges a run whose files have been read. The time limit counts from `since`.
+pub fn judge_run(
+    folder: &RunFolder,
+    mut recorded: CheckInput,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<CheckOutput, Failure> {
+    if let Some(document) = unjudgeable(&recorded) {
+        return Ok(CheckOutput { recorded, document, orders: Vec::new() });
+    }
+    marks::add(&mut recorded, options);
+    input::override_with(&mut recorded.history, options);
+    let (document, orders) = judge_since(&recorded, Some(folder), options, since)?;
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an error document if the run must not be judged: nodes bypassed the proxies, the audit could not rule
+/// that out, or a node crashed and none ever served. Even a violation in such a run proves nothing.
+fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
+    let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
+        Observed::Unaudited { text } => Some(text),
+        _ => None,
+    })?;
+    Some(error_document(&recorded.name, &Failure::environment(seen.clone())))
+}
+
+/// Returns the verdict document of a run that failed before anything was judged.
+#[must_use]
+pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
+    let remedy = failure.hints.first().cloned().unwrap_or_default();
+    let doubt = Doubt::suspicious(&failure.message, remedy);
+    VerdictDocument::of(run, vec![Check::doubted(CheckName::Run, doubt)])
+}
+
+/// Writes the verdict, its counterexample and the inventory to the run folder. If there is no counterexample, removes
+/// any that an earlier verdict left.
+///
+/// # Errors
+/// When a file cannot be written.
+pub fn save(
+    folder: &RunFolder,
+    recorded: &CheckInput,
+    document: &VerdictDocument,
+) -> Result<(), Failure> {
+    let path = folder.counterexample();
+    let written =
+        match document.violations().next().filter(|violation| !violation.operations.is_empty()) {
+            Some(violation) => Confined::entry(&path).create().and_then(|file| {
+                let workload = own_workload(recorded);
+                write_counterexample_of(file, workload, &recorded.history, violation)
+            }),
+            None => Confined::entry(&path).remove(),
+        };
+    written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+    if recorded.further.damage.is_empty() && !recorded.further.inventory.is_empty() {
+        records::inventory::write(folder, recorded.further.inventory.clone())?;
+    }
+    write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))
+}
+
+/// Writes the operations of a violation as a history. If earlier operations are left out, the
+/// history starts with the state after them.
+pub fn write_counterexample(
+    file: impl io::Write,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
+    write_counterexample_of(file, None, history, violation)
+}
+
+/// Writes the operations of a violation as a history of their own. `workload` replaces the one that the history
+/// names.
+///
+/// The workload may supply the excerpt. Otherwise, if the proof leaves out earlier operations, the header records the
+/// state that they led to.
+fn write_counterexample_of(
+    file: impl io::Write,
+    workload: Option<&dyn Workload>,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
+    let operations = violation.operations.iter().map(|row| row.operation).collect();
+    let workload = workload.or_else(|| workloads::by_name(&history.header.workload));
+    if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
+        // A difference rests on more than the operations that are shown, such as the times of faults.
+        if part.header.workload == workloads::api::NAME {
+            let mut writer = history::Writer::new(file, &part.header)?;
+            part.events().iter().try_for_each(|event| writer.append(event))?;
+            return writer.flush();
+        }
+        return history::write_counterexample(file, &part, &operations).map(drop);
+    }
+
+    let Some(earlier) = &violation.earlier else {
+        return history::write_counterexample(file, history, &operations).map(drop);
+    };
+    let earlier = checker::Earlier { operations: earlier.operations, state: earlier.state.clone() };
+    let header =
+        workloads::counterexample_header(&history.header, violation.key.as_deref(), &earlier);
+    let part = History::from_events(header, history.select(&operations), history.order);
+    let part = part.map_err(io::Error::other)?;
+    history::write_counterexample(file, &part, &operations).map(drop)
+}
+
+/// Judges the contents of a run or history.
+///
+/// # Errors
+/// When the workload is unknown, or when an operation does not belong to it.
+pub fn judge(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    judge_since(recorded, None, options, Instant::now())
+}
+
+/// Runs the workload's check and then all others. Returns the verdict document and the legal orders that were found.
+/// The time limit counts from `since`. Some checks need the `folder` of the run.
+fn judge_since(
+    recorded: &CheckInput,
+    folder: Option<&RunFolder>,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    let model = recorded.history.header.consistency.as_deref();
+    let workload = workloads::under_model(find_workload(recorded, options)?, model);
+    let injections = injections(&recorded.receipts, &recorded.history.nemesis);
+    let requested =
+        coverage::requested_classes(recorded.plan.as_ref(), &injections, &recorded.observations);
+    let functions = match &recorded.plan {
+        Some(plan) => plan.functions(workload),
+        None => workload.functions().to_vec(),
+    };
+    let facts = recorded.facts(&requested, &functions, &injections);
+
+    let started = Instant::now();
+    let WorkloadResult { check: workload_check, orders, planted, counts, seconds } =
+        judge_workload(workload, recorded, facts, options, since)?;
+
+    let effects = model::effects(recorded, workload_check.as_ref(), options);
+    let facts = Facts { effects: effects.as_ref(), ..facts };
+    // With several kinds of node, `watched` has only the roles and indexes of the first kind that faults aim at.
+    let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
+    let observations = &records::Observation::of_kind(facts.observations, watched_kind);
+    let evidence = Evidence {
+        watched: Facts { observations, ..facts },
+        folder,
+        workload: Some(workload),
+        search: workload_check.as_ref(),
+        planted: planted.as_ref(),
+        ..recorded.evidence(facts)
+    };
+
+    let checks = checks::judge(&evidence);
+    let check_seconds =
+        if workload_check.is_some() { started.elapsed().as_secs_f64() } else { 0.0 };
+    let mut document = VerdictDocument {
+        counts,
+        coverage: coverage::figures(&evidence),
+        harness: harness_facts(&facts),
+        seconds: Seconds { check: check_seconds, ..seconds },
+        ..VerdictDocument::of(&recorded.name, checks)
+    };
+    document.checks[0].warnings.extend(recorded.notes.iter().cloned());
+    annotations::add(&mut document, &evidence);
+    document.sum_up();
+    Ok((document, orders))
+}
+
+/// The result of the workload's own check, and the figures of the history.
+struct WorkloadResult {
+    /// `None` if the run had only programs.
+    check: Option<Check>,
+    orders: Vec<Order>,
+    /// The check `planted`, if it was asked for and the history is valid.
+    planted: Option<Check>,
+    counts: BTreeMap<String, OutcomeCounts>,
+    seconds: Seconds,
+}
+
+/// Runs the workload's own check, and counts the operations meanwhile. The time limit counts from `since`.
+fn judge_workload(
+    workload: &'static dyn Workload,
+    recorded: &CheckInput,
+    facts: Facts<'_>,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<WorkloadResult, Failure> {
+    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
+    let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
+    let observations = &records::Observation::of_kind(facts.observations, main_kind);
+    let main_facts = Facts { observations, ..facts };
+
+    let search = || {
+        has_operations
+            .then(|| check_workload(workload, &main_facts, options, since, &recorded.name))
+    };
+    let count = || (counts(&facts.history.operations), seconds(&facts));
+    // A second thread pays off only for a long history.
+    let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
+        (search(), count())
+    } else {
+        std::thread::scope(|scope| {
+            let counting = scope.spawn(count);
+            (search(), counting.join().expect("to count cannot panic"))
+        })
+    };
+
+    let Some((mut check, orders)) = judged.transpose()? else {
+        return Ok(WorkloadResult {
+            check: None,
+            orders: Vec::new(),
+            planted: None,
+            counts,
+            seconds,
+        });
+    };
+
+    readings::review(&mut check, recorded, options);
+    model::review(&mut check, recorded, options);
+    // `--prove` plants violations in a valid history, to see whether the check finds them.
+    let planted = (options.prove && check.verdict() == Verdict::Valid).then(|| {
+        let stop = stop(options, Instant::now());
+        crate::planted(workload, facts.history, &judge_options(options, &stop))
+    });
+
+    check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
+    note_unseen_answers(&mut check, workload.properties().needed_answers, &facts);
+    Ok(WorkloadResult { check: Some(check), orders, planted, counts, seconds })
+}
+
+/// Returns the workload of a run, if it is not a built-in one.
+fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
+    let plan = recorded.plan.as_ref()?;
+    let is_unlisted = workloads::by_name(&plan.workload).is_none();
+    match plan.own_workload.of_test {
+        Some(workload) => Some(workload),
+        None if is_unlisted => plan.workload(),
+        None => None,
+    }
+}
+
+/// Returns the workload to judge by: the model, or else the run's own workload, or else the one that `--workload` or
+/// the header names.
+fn find_workload(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<&'static dyn Workload, Failure> {
+    if let Some(model) = recorded.model {
+        return Ok(model);
+    }
+    if let Some(workload) = own_workload(recorded) {
+        return Ok(workload);
+    }
+    let (name, place) = match &options.workload {
+        Some(name) => (name.as_str(), "--workload"),
+        None => (recorded.history.header.workload.as_str(), "the history's header"),
+    };
+    if name == ExternalModel::NAME {
+        return Err(model::missing(recorded));
+    }
+    let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
+    workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
+}
+
+/// Runs the workload's own check within the time and memory limits.
+fn check_workload(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &CheckOptions,
+    since: Instant,
+    name: &str,
+) -> Result<(Check, Vec<Order>), Failure> {
+    plan::workload::check_model(workload, facts.history.header.consistency.as_deref())?;
+    let stop = stop(options, since);
+    let judged =
+        checks::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
+            stop_reason(options)
+        });
+    judged.map_err(|error| match &error {
+        DecodeError::Operation { operation, .. } => {
+            let line = input::line_of_operation(Path::new(name), &ReadLimits::new(options), *operation);
+            let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+            Failure::usage(format!("{name}: {error}{line}")).hint(match workload.name() {
+                ExternalModel::NAME => "the model must list it under `operations`".to_owned(),
+                name => format!("it was read as workload `{name}`; name another with `--workload`, or pass `--model`"),
+            })
+        }
+        DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
+    })
+}
+
+/// Returns a function that says whether the time limit has passed or the check was cancelled.
+fn stop(options: &CheckOptions, since: Instant) -> impl Fn() -> bool + Sync + '_ {
+    let deadline = since.checked_add(options.budget);
+    move || {
+        options.cancelled.load(Ordering::Relaxed)
+            || deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+}
+
+/// Says why a check was stopped.
+fn stop_reason(options: &CheckOptions) -> String {
+    match options.cancelled.load(Ordering::Relaxed) {
+        true => "the run was interrupted, and the check with it".to_owned(),
+        false => format!("the time limit of {} was reached", duration::text(options.budget)),
+    }
+}
+
+fn judge_options<'a>(
+    options: &CheckOptions,
+    stop: &'a (dyn Fn() -> bool + Sync),
+) -> JudgeOptions<'a> {
+    JudgeOptions {
+        // Time is the limit here, so the number of steps is not limited.
+        limits: Limits { bytes: memory::remaining(options.memory_bytes), steps: u64::MAX },
+        stop,
+        threads: threads(),
+        certify: options.certify,
+    }
+}
+
+/// Returns whether a run has its final verdict, which is never overwritten. A run that failed has no final verdict.
+#[must_use]
+pub fn is_finished(folder: &RunFolder) -> bool {
+    read_verdict(folder).is_some_and(|document| document.is_final())
+}
+
+/// Returns the verdict document in the folder, or `None` if it is missing or unreadable.
+#[must_use]
+pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
+    let bytes = std::fs::read(folder.verdict()).ok()?;
+    serde_json::from_slice(&bytes).ok().map(migrate::verdict)
+}
+
+/// Like [`read_verdict`], but judges the run again if its stored failures cannot be compared with those of other runs.
+pub fn read_comparable_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
+    let stored = read_verdict(folder)?;
+    if stored.verdict != Verdict::Valid
+        && !migrate::has_comparable_failures(&stored)
+        && let Ok(judged) = judge_folder(folder, &CheckOptions::default())
+        && judged.document.verdict == stored.verdict
+    {
+        return Some(judged.document);
+    }
+    Some(stored)
+}
+
+/// Returns the failures of a finished run.
+pub fn read_failures(folder: &RunFolder) -> Vec<Finding> {
+    read_comparable_verdict(folder).map(|document| document.failures).unwrap_or_default()
+}
+
+/// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system
+/// files and takes as long as judging a short history.
+pub fn threads() -> usize {
+    static THREADS: OnceLock<usize> = OnceLock::new();
+    *THREADS.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}
