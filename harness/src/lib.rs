@@ -46,7 +46,6 @@
 //! | part | answers |
 //! |---|---|
 //! | `exact` | how does a run take place in an emulated machine |
-//! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
 //! | `args` | which commands and flags are there |
 //! | `campaigns` | how are runs, series, nights, `shrink` and `retest` executed |
@@ -67,8 +66,6 @@ mod commands;
 mod exact;
 mod scaffold;
 mod server;
-#[cfg(feature = "reference")]
-mod store;
 pub mod systems;
 pub mod testing;
 

@@ -15,6 +15,8 @@ const CRATES: &[&str] = &[
     "faults",
     "faults/mechanisms",
     "cluster",
+    "cluster/reference",
+    "cluster/tools",
     "harness/records",
     "harness/recording",
     "harness/systems",
@@ -28,7 +30,7 @@ const CRATES: &[&str] = &[
 ];
 /// The sources of the crates that make up the program.
 const PROGRAM: &str = "harness/records harness/recording harness/systems harness/clients harness/deploy \
-    harness/plans harness/verdict harness/report harness/engine harness/src";
+    harness/plans harness/verdict harness/report harness/engine harness/src cluster/reference cluster/tools";
 const IO: [&str; 7] =
     ["std::fs", "std::net", "std::process", "tokio", "File::", "stdout()", "stderr()"];
 const CLOCK: [&str; 5] = ["Instant::now", "SystemTime", "clock_gettime", "thread_rng", "getrandom"];
@@ -135,7 +137,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
         PROGRAM,
         &["cluster::"],
-        &["harness/clients/src/reference", "harness/src/store/node"],
+        &["cluster/reference", "cluster/tools/src/node"],
         "the harness knows its cluster as bytes on a socket; go through `systems`",
     );
 
@@ -246,7 +248,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/deploy/src/starting/sandbox.rs",
     "harness/deploy/src/traffic/packets.rs",
     "harness/clients/src/postgres/node/",
-    "harness/clients/src/reference/backup.rs",
+    "cluster/reference/src/backup.rs",
     // It writes outside of run folders.
     "harness/src/args/reference.rs",
     "harness/src/exact/channel.rs",
@@ -423,8 +425,9 @@ fn neither_wing_depends_on_the_other() {
 
 #[test]
 fn shared_code_names_no_system() {
-    let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
-    let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "lib.rs"]
+    let names =
+        ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::Reference"];
+    let own = ["etcd", "maelstrom", "postgres", "registry.rs", "lib.rs"]
         .map(|own| format!("harness/clients/src/{own}"));
     // Commands and the parts that serve a particular system may name systems.
     let others = [
@@ -434,7 +437,8 @@ fn shared_code_names_no_system() {
         "harness/src/commands",
         "harness/src/exact/image/needs.rs",
         "harness/src/scaffold",
-        "harness/src/store",
+        "harness/plans/src/catalog.rs",
+        "cluster/",
         "harness/src/lib.rs",
     ];
 

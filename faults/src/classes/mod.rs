@@ -6,7 +6,8 @@
 //! | `network` | hold, delay or disturb the traffic between nodes, and between clients and nodes |
 //! | `process` | kill, pause, starve or upgrade processes, or change their clocks |
 //! | `disk` | make the disk under a data folder fail, or damage its files |
-//! | `administration` | replace members, transfer the leadership, take snapshots, restore backups, or split and move shards |
+//! | `administration` | replace members, transfer the leadership, or take snapshots |
+//! | `reference` | restore backups, or split and move shards, which only the reference store can do |
 //! | `own` | run the commands of a system; these classes are not in the list |
 //!
 //! Read `disk/disk_slow.rs` first: it is the simplest class. `forms` names the small forms of classes, and `shutdown`
@@ -70,8 +71,8 @@ classes! {
     packets::PacketDuplicate,
     packets::PacketReorder,
     damage::Truncate,
-    "administration/restore.rs" => restore::Restore,
-    "administration/handover.rs" => handover::Split,
+    "reference/restore.rs" => restore::Restore,
+    "reference/handover.rs" => handover::Split,
     handover::Move,
     "process/upgrade.rs" => upgrade::Upgrade,
 }

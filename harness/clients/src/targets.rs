@@ -11,17 +11,17 @@ const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
 
 /// The nodes that a client may ask, and the one that it asks next.
 #[derive(Debug)]
-pub(crate) struct Targets {
+pub struct Targets {
     nodes: Vec<(NodeId, SocketAddr)>,
     /// Index in `nodes` of the node to ask.
     current: usize,
-    pub(crate) is_pinned: bool,
+    pub is_pinned: bool,
     /// The index of the node that last timed out, and the end of its cooldown.
     timed_out: Option<(usize, Instant)>,
 }
 
 impl Targets {
-    pub(crate) fn new(settings: &ClientSettings) -> Self {
+    pub fn new(settings: &ClientSettings) -> Self {
         let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
         let position = |wanted| nodes.iter().position(|(node, _)| *node == wanted);
         let (is_pinned, current) = match settings.route {
@@ -33,17 +33,17 @@ impl Targets {
     }
 
     /// Returns the node to ask with its address, or `None` if there is no such node.
-    pub(crate) fn current(&self) -> Option<(NodeId, SocketAddr)> {
+    pub fn current(&self) -> Option<(NodeId, SocketAddr)> {
         self.nodes.get(self.current).copied()
     }
 
     /// Starts the cooldown of the current node, after an attempt on it has timed out.
-    pub(crate) fn start_cooldown(&mut self) {
+    pub fn start_cooldown(&mut self) {
         self.timed_out = Some((self.current, Instant::now() + TIMEOUT_COOLDOWN));
     }
 
     /// Selects a node, unless it is unknown or in its cooldown. Returns whether it was selected.
-    pub(crate) fn select(&mut self, wanted: NodeId) -> bool {
+    pub fn select(&mut self, wanted: NodeId) -> bool {
         let position = self.nodes.iter().position(|(node, _)| *node == wanted);
         let position = position.filter(|position| !self.is_cooling_down(*position));
         self.current = position.unwrap_or(self.current);
@@ -51,7 +51,7 @@ impl Targets {
     }
 
     /// Selects the next node in round-robin order, skipping a node that has just timed out.
-    pub(crate) fn advance(&mut self) {
+    pub fn advance(&mut self) {
         let count = self.nodes.len().max(1);
         let next = (self.current + 1) % count;
         self.current = if self.is_cooling_down(next) { (next + 1) % count } else { next };

@@ -5,7 +5,8 @@
 use super::machines::{Machines, local};
 use super::schedule::entries::find_fault;
 use super::schedule::kinds;
-use super::{Request, choice, scaling};
+use super::{Request, choice};
+use crate::shards_and_relays;
 use faults::{Fault, NodeKind, class_name};
 use records::plan::workload::why_not_compared;
 use records::plan::{ClaimPlan, Omission, OmissionCause};
@@ -217,7 +218,7 @@ fn all_usable_faults(
 
     // Upgrades are planned by `--upgrade-to`, and are never drawn.
     for fault in known.iter().filter(|class| class.name() != class_name::UPGRADE) {
-        let has_needed_layers = scaling::check_fault(*fault, system).is_ok();
+        let has_needed_layers = shards_and_relays::check_fault(*fault, system).is_ok();
         if !has_needed_layers {
             continue;
         }
@@ -298,7 +299,7 @@ pub(super) fn check_applicable(
 
 /// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.
 pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), UnusableClass> {
-    scaling::check_fault(fault, system).map_err(UnusableClass::Ineffective)?;
+    shards_and_relays::check_fault(fault, system).map_err(UnusableClass::Ineffective)?;
     if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
         return Err(UnusableClass::Ineffective(why));
     }

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `ranges` | which numbers may a request hold |
 //! | `key_bound` | may the run add keys |
-//! | `subject`, `scaling` | which system runs, and with which shards or relays |
+//! | `catalog` | which systems are built in |
+//! | `subject`, `shards_and_relays` | which system runs, and with which layers |
 //! | `machines` | where do the nodes run, and what is possible there |
 //! | `workload`, `programs` | what do the clients and the user's programs do |
 //! | `classes` | which classes of faults are used |
@@ -18,6 +19,7 @@
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
+pub mod catalog;
 mod choice;
 mod classes;
 mod key_bound;
@@ -27,9 +29,9 @@ mod ranges;
 mod replay;
 mod request;
 mod resolve;
-mod scaling;
 mod schedule;
 mod schedule_file;
+mod shards_and_relays;
 mod subject;
 mod workload;
 

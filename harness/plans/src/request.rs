@@ -20,7 +20,7 @@ pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 pub(super) const USUAL_RATE: u32 = 500;
 /// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
 const SHARDED_CLIENTS: &str = "12";
-/// The value of `--keys` that `scaling::complete` replaces by a number for each shard.
+/// The value of `--keys` that `shards_and_relays::complete` replaces by a number for each shard.
 pub(super) const CHOSEN_KEYS: &str = "4294967295+";
 
 /// The settings of a run, as the user gave them.
@@ -194,7 +194,7 @@ fn node_count(text: &str) -> Result<u16, String> {
 
 /// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
 fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
-    let bugs = clients::all().iter().flat_map(|system| {
+    let bugs = crate::catalog::all().iter().flat_map(|system| {
         let Profile { bugs, scaling, .. } = system.profile();
         bugs.iter().filter(|bug| {
             scaling.is_some_and(|scaling| (scaling.layers_of_bug)(bug.name).shards.is_some())

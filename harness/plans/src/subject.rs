@@ -1,13 +1,13 @@
 //! The system and the workload of a plan as values. `plan.json` has only their names.
 
-use super::{Plan, Request, choice, programs, scaling};
+use super::{Plan, Request, choice, programs};
+use crate::shards_and_relays;
 use records::plan::OwnWorkload;
 use records::values::exit::Failure;
 use records::values::secrets::arguments::restore;
 use records::values::seed::Seed;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use systems::described::ClientKind;
 use systems::{Profile, Selection, SharedSystem, System};
@@ -79,7 +79,7 @@ impl Subject {
                 return Ok(system.clone());
             }
         }
-        let system = clients::load(&selection, client)?;
+        let system = crate::catalog::load(&selection, client)?;
         self.loaded = Some((selection, client, system.clone()));
         Ok(system)
     }
@@ -96,13 +96,17 @@ impl Plan {
 
     /// Returns the profile of the system, if that is known without reading a file.
     pub(super) fn known_profile(&self) -> Option<&Profile> {
-        self.subject.under_test.as_deref().or(clients::built_in(&self.system)).map(System::profile)
+        self.subject
+            .under_test
+            .as_deref()
+            .or(crate::catalog::built_in(&self.system))
+            .map(System::profile)
     }
 
     /// Loads the system that the plan names, unless the plan has it already.
     pub fn load_system(&mut self) -> Result<SharedSystem, Failure> {
         let system = self.subject.load(self.selection(), Some(&self.record.workload))?;
-        let system = scaling::with_layers(system, self.layers())?;
+        let system = shards_and_relays::with_layers(system, self.layers())?;
         Ok(self.subject.under_test.insert(system).clone())
     }
 }

@@ -71,7 +71,7 @@ impl Machine {
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
-        create_with(&programs, &selection, client, clients::catalog())
+        create_with(&programs, &selection, client, crate::catalog::catalog())
             .map(|system| &*Box::leak(system) as _)
     }
 

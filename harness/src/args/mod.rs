@@ -7,6 +7,8 @@
 //! `exact`, `store` and `scaffold` declare their own flags. The module is not part of `commands`, because `batch` parses
 //! the command lines of its runs too.
 
+#[cfg(all(test, feature = "reference"))]
+mod advice_tests;
 mod batch;
 mod groups;
 #[cfg(test)]
@@ -26,7 +28,6 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use deploy::containers::Removal;
 use plans::{Request, check_range};
 use records::values::exit::Failure;
-use records::values::seed::Seed;
 use report::commands::latest::LATEST;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -81,7 +82,13 @@ pub(crate) enum Command {
     Hunt(HuntArgs),
     /// Simulate the Raft store with faults, reproducibly from a seed
     #[cfg(feature = "reference")]
-    Simulate(SimulateArgs),
+    #[command(
+    before_help = text::SIMULATE_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+    Simulate(tools::simulate::SimulateArgs),
     /// Write the page of a run or history, or export it
     Report(ReportArgs),
     /// Print a run's logs, merged with its faults, roles and operations
@@ -96,17 +103,17 @@ pub(crate) enum Command {
     Generate(GenerateArgs),
     /// Start three local nodes, and kill, pause or cut them off by hand
     #[cfg(feature = "reference")]
-    #[command(after_help = crate::store::playground::after_help())]
+    #[command(after_help = tools::playground::after_help())]
     Playground,
     /// Run one node of the Raft store
     #[cfg(feature = "reference")]
-    Node(crate::store::node::Args),
+    Node(tools::node::Args),
     /// Read, write, watch, lock and measure a running cluster
     #[cfg(feature = "reference")]
-    Client(crate::store::client::ClientArgs),
+    Client(tools::client::ClientArgs),
     /// Verify, restore or salvage a backup of the Raft store
     #[cfg(feature = "reference")]
-    Backup(crate::store::client::backup::files::Args),
+    Backup(tools::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
     Maelstrom(clients::maelstrom::bridge::Args),
@@ -319,38 +326,6 @@ pub(crate) enum GeneratedFile {
     Fish,
     /// The man page
     Man,
-}
-
-/// `harness simulate`.
-#[derive(Clone, Debug, Args)]
-#[command(
-    before_help = text::SIMULATE_EXAMPLES,
-    after_help = text::SEE_HELP,
-    after_long_help = text::exit_codes_and_files(),
-    help_template = text::TEMPLATE,
-)]
-pub(crate) struct SimulateArgs {
-    /// Fixes every event of the run
-    #[arg(long, value_name = "SEED")]
-    pub seed: Seed,
-    /// Number of nodes, 3 to 7
-    #[arg(long, value_name = "N", default_value = "5")]
-    pub nodes: u64,
-    /// Simulated seconds with faults, at least 10; time to recover is added
-    #[arg(long, value_name = "N", default_value = "600")]
-    pub seconds: u64,
-    /// Start every node with a seeded bug; `harness list bugs`
-    #[arg(long, value_name = "NAME")]
-    pub bug: Option<String>,
-    /// The flags that control the output.
-    #[command(flatten)]
-    pub output: OutputArgs,
-    /// Let each leader send its entries through this many followers; `harness help shards`
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) relays: Option<u32>,
-    /// Simulate a cluster with this many shards, with transactions, splits and moves
-    #[arg(long, value_name = "N")]
-    pub(crate) shards: Option<u32>,
 }
 
 /// What can be listed.

@@ -14,12 +14,8 @@ mod retest;
 mod run;
 mod serve;
 mod shrink;
-#[cfg(feature = "reference")]
-mod simulate;
 
 use crate::args::{self, Cli, Command};
-#[cfg(feature = "reference")]
-use crate::store::{client, node};
 use crate::{exact, scaffold};
 use clients::maelstrom;
 use deploy::{disk_server, hosts, supervisor, traffic};
@@ -30,6 +26,8 @@ use report::commands::{check, guarded, logs};
 use report::terminal;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
+#[cfg(feature = "reference")]
+use tools::{client, node, simulate};
 
 /// Executes the command line of this process, prints the failure if there is one, and returns the exit code.
 #[must_use]
@@ -84,7 +82,7 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
         Command::Help(args) => manual.show(args::command(), &args),
         Command::Generate(args) => generate::execute(&args),
         #[cfg(feature = "reference")]
-        Command::Playground => crate::store::playground::execute(),
+        Command::Playground => tools::playground::execute(),
         #[cfg(feature = "reference")]
         Command::Node(args) => node::execute(args),
         #[cfg(feature = "reference")]
@@ -97,7 +95,9 @@ fn execute(cli: Cli, manual: Manual) -> Result<Exit, Failure> {
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Guest => exact::guest::execute(),
         Command::Disk(args) => disk_server::execute(args),
-        Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended, clients::load),
+        Command::Agent { folder, ended } => {
+            hosts::agent::execute(&folder, ended, plans::catalog::load)
+        }
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)
             .map(|()| Exit::Valid)
             .map_err(Failure::environment),

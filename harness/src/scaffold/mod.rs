@@ -201,8 +201,11 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let client = args.client.client();
     // A built-in protocol has no client files.
     let is_program = !client.files.is_empty();
-    let mut outline =
-        args.from.as_deref().map(|file| compose::outline(file, clients::catalog())).transpose()?;
+    let mut outline = args
+        .from
+        .as_deref()
+        .map(|file| compose::outline(file, plans::catalog::catalog()))
+        .transpose()?;
 
     // A protocol that the user names replaces the client of a system that the harness recognises.
     if !is_program && let Some(outline) = &mut outline {

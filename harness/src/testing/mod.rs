@@ -278,7 +278,7 @@ impl Test {
         if subject.system.is_some() {
             return Ok(());
         }
-        let system = clients::load(&request.selection(), ClientKind::Rust)?;
+        let system = plans::catalog::load(&request.selection(), ClientKind::Rust)?;
         if !systems::is_file(&request.system) {
             request.system = users_name(&*system);
         }

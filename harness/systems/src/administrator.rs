@@ -4,9 +4,8 @@
 //! often. It trusts the status that nodes report ([`AdministratorView`]), not the answers to these
 //! calls.
 
-use faults::{Member, Shard, ShardMap};
+use faults::Member;
 use history::NodeId;
-use records::shards::ReplicaReport;
 use std::net::SocketAddr;
 use std::time::Duration;
 use workloads::BoxFuture;
@@ -51,52 +50,6 @@ pub struct AdministratorView {
     pub settled: bool,
     /// The last log index that the node's newest snapshot covers; 0 without a snapshot.
     pub snapshot: u64,
-}
-
-/// The calls to a node of a system with shards.
-#[derive(Clone, Copy)]
-pub struct ShardCalls {
-    /// Creates a reader of the shards of the node at an address.
-    pub reader: fn(SocketAddr) -> ShardReader,
-    /// Asks the leader at an address to start a handover within a time limit, and returns the new group.
-    pub hand_over: StartHandover,
-    /// Returns a key within the shard at which to split it, chosen by a seed. `None` if the shard is too narrow.
-    pub split_key: fn(&Shard, u64) -> Option<String>,
-}
-
-type StartHandover =
-    fn(SocketAddr, HandoverRequest, Duration) -> BoxFuture<'static, Result<u64, HandoverError>>;
-
-/// Reads the shards of one node over one connection. The first argument asks for digests, the second is a time limit.
-pub type ShardReader =
-    Box<dyn Fn(bool, Duration) -> BoxFuture<'static, Result<NodeShards, String>> + Send + Sync>;
-
-/// The map as one node knows it, and the node's own replicas.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeShards {
-    pub map: ShardMap,
-    pub replicas: Vec<ReplicaReport>,
-}
-
-/// A request to hand keys over to a new group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HandoverRequest {
-    /// Whether the shard is split at `key`. If not, the whole shard of `key` moves.
-    pub is_split: bool,
-    pub key: String,
-    /// The members of the new group; empty to let the system choose.
-    pub members: Vec<Member>,
-}
-
-/// Why a handover was not seen to start.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HandoverError {
-    /// Nothing has started, and the same request may succeed later.
-    Busy(String),
-    /// Nothing has started, and the request is wrong.
-    Refused(String),
-    /// The handover may have started.
-    Unknown(String),
 }
 
 /// Administrative calls to a node. Each call returns within `limit`, apart from scheduling delays.

@@ -39,6 +39,7 @@ mod companion;
 pub mod compose;
 pub mod connector;
 pub mod described;
+mod groups;
 mod nodes;
 pub mod patience;
 pub mod process;
@@ -50,10 +51,7 @@ mod selection;
 mod status;
 mod workplace;
 
-pub use administrator::{
-    Administrator, AdministratorView, Change, HandoverError, HandoverRequest, NodeShards,
-    ShardCalls, ShardReader,
-};
+pub use administrator::{Administrator, AdministratorView, Change};
 pub(crate) use backups::TryBackup;
 pub use backups::{BackupTrial, RestoredState};
 pub use bugs::{BugCount, SeededBug};
@@ -64,6 +62,7 @@ pub use clients::{ClientProfile, ClientSettings, Isolation, PROGRAMS, Route, Set
 pub use companion::Companion;
 pub use connector::Connector;
 pub use described::{Lifecycle, NodeFile, RepeatSchedule, RetriedCommand, is_file};
+pub use groups::{Groups, OneGroup, RunningCluster, WatchGroups};
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, KindProfile, Layers, NodeAddresses, NodeCommand,
     NodeProfile, NodeSettings, NodeSpec, NodeVariant, OWN_PROGRAM, Ports, ProtocolMarks, READY_FD,

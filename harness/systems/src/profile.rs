@@ -3,7 +3,7 @@
 use super::compose::Recognizer;
 use super::{
     Administrator, BugCount, ClientProfile, Companion, FaultProfile, Layers, NodeCommand,
-    NodeProfile, SeededBug, ShardCalls, System, Timing,
+    NodeProfile, SeededBug, System, Timing, WatchGroups,
 };
 use std::io;
 use std::net::SocketAddrV4;
@@ -58,8 +58,8 @@ pub struct Profile {
     pub recognizer: Option<Recognizer>,
     /// Set if the system takes `--shards` and `--relays`.
     pub scaling: Option<Scaling>,
-    /// Set if the nodes run with shards.
-    pub shards: Option<ShardCalls>,
+    /// Set if the nodes form several consensus groups.
+    pub groups: Option<WatchGroups>,
 }
 
 /// A flag or a variable whose value the seed chooses.
@@ -115,7 +115,7 @@ impl Profile {
             read_bug_counters: Box::new(|_| Vec::new()),
             recognizer: None,
             scaling: None,
-            shards: None,
+            groups: None,
         }
     }
 }

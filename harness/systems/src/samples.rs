@@ -76,3 +76,13 @@ impl ClientNotes for Claimed {
         Some(Arc::clone(&self.0))
     }
 }
+
+/// Advances paused time in small steps. Tests that talk over loopback need this, because time would otherwise jump to
+/// the next timeout whenever the kernel delivers a packet late. Their sockets must not use Nagle's algorithm.
+pub fn step_paused_time() {
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
+}

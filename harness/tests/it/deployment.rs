@@ -2,7 +2,6 @@
 
 use crate::folder::Folder;
 use crate::wait::{PATIENCE, comes_true};
-use clients::reference::Reference;
 use deploy::supervisor::{ExitStatus, Supervisor, evidence};
 use deploy::traffic::Proxies;
 use deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
@@ -11,6 +10,7 @@ use faults::{Link, ProcessState};
 use history::{Nanos, NodeId};
 use records::ExitCause;
 use records::values::exit::{Exit, Failure};
+use reference::Reference;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -5,13 +5,13 @@ use crate::deployment::{Cluster, eventually, paths, read, settings, start, write
 use crate::folder::Folder;
 use crate::skip::{has_namespaces, has_root, say};
 use crate::wait::{PATIENCE, comes_true};
-use clients::reference::Reference;
 use deploy::Settings;
 use deploy::supervisor::evidence;
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use reference::Reference;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;

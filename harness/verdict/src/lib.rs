@@ -40,7 +40,6 @@ pub use checks::planted::planted;
 pub use checks::raft::RaftRules;
 pub(crate) use checks::revisions::name_lease_bug;
 pub use checks::revisions::revisions;
-pub use checks::shards::ShardComparison;
 pub use document::NodeRole;
 pub(crate) use document::RaftRule;
 pub use document::{

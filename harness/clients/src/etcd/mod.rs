@@ -407,21 +407,10 @@ mod tests {
     }
 
     #[test]
-    fn one_selection_is_one_system() {
-        let of = |program: &str, argument: Option<&str>| {
-            let name = "etcd".to_owned();
-            let program = Some(PathBuf::from(program));
-            let arguments = argument.map(str::to_owned).into_iter().collect();
-            let system = crate::select(&Selection { name, program, arguments, isolation: None });
-            (system.unwrap() as &dyn std::any::Any).downcast_ref::<Etcd>().unwrap()
-        };
-        assert!(std::ptr::eq(of("bin/etcd", None), of("bin/etcd", None)));
-        assert!(
-            !std::ptr::eq(of("bin/etcd", None), of("bin/etcd", Some("--v=1"))),
-            "other arguments make another system"
-        );
-        assert!(of("bin/etcd", None).path().is_absolute());
-        assert_eq!(of("etcd-3.5", None).path(), Path::new("etcd-3.5"), "on the path");
+    fn a_program_with_a_folder_becomes_absolute() {
+        assert!(absolute_program(Path::new("bin/etcd")).unwrap().is_absolute());
+        let on_path = Path::new("etcd-3.5");
+        assert_eq!(absolute_program(on_path).unwrap(), on_path);
     }
 
     #[test]

@@ -34,7 +34,7 @@ const UNCOMPRESSED: u8 = 0;
 /// It opens with the first call, and again if it has closed since the last one. A call is never sent twice. There is no
 /// timeout and no keepalive, so callers limit each call, and drop the connection after an error.
 #[derive(Clone, Debug)]
-pub(crate) struct UnaryConnection {
+pub struct UnaryConnection {
     connector: Connector,
     address: SocketAddr,
     origin: Uri,
@@ -49,12 +49,12 @@ pub(crate) fn origin(connector: &Connector, address: SocketAddr) -> Uri {
 }
 
 impl UnaryConnection {
-    pub(crate) fn new(connector: Connector, address: SocketAddr) -> Self {
+    pub fn new(connector: Connector, address: SocketAddr) -> Self {
         Self { origin: origin(&connector, address), connector, address, sender: Arc::default() }
     }
 
     /// Calls the method at `path`. A failure of the connection is reported as `Unavailable`.
-    pub(crate) async fn call<B: Message + Default>(
+    pub async fn call<B: Message + Default>(
         &self,
         path: &'static str,
         request: tonic::Request<impl Message>,

@@ -20,11 +20,10 @@ fn refused(result: Result<(), Failure>) -> String {
 
 #[test]
 fn a_program_is_needed_and_must_be_one() {
-    let none = crate::select(&selection(None)).expect("a system").check_prerequisites().map(drop);
+    let none = Maelstrom::new(&selection(None)).check_prerequisites().map(drop);
     assert_eq!(refused(none), "system `maelstrom` needs the program of its nodes");
-    let machine = |path: &str| {
-        crate::select(&selection(Some(path))).expect("a system").check_prerequisites().map(drop)
-    };
+    let machine =
+        |path: &str| Maelstrom::new(&selection(Some(path))).check_prerequisites().map(drop);
     assert_eq!(
         refused(machine("/nowhere/node")),
         "`--bin /nowhere/node`: No such file or directory (os error 2)"
@@ -37,16 +36,6 @@ fn a_program_is_needed_and_must_be_one() {
     assert_eq!(machine(&path), Ok(()));
 }
 
-#[test]
-fn one_selection_is_one_system() {
-    let at = |program: &str| {
-        let system = crate::select(&selection(Some(program))).expect("a system");
-        std::ptr::from_ref(system).cast::<()>()
-    };
-    assert_eq!(at("/bin/a"), at("/bin/a"));
-    assert_ne!(at("/bin/a"), at("/bin/b"));
-}
-
 #[derive(Parser)]
 enum Command {
     Maelstrom(bridge::Args),
@@ -54,7 +43,7 @@ enum Command {
 
 #[test]
 fn a_bridge_understands_its_command_line() {
-    let system = crate::select(&selection(Some("node"))).expect("a system");
+    let system = Maelstrom::new(&selection(Some("node")));
     let command = system.command(&NodeSpec {
         peers: [
             (NodeId(1), ([127, 0, 0, 1], 7001).into()),

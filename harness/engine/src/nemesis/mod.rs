@@ -6,7 +6,6 @@ pub(super) mod moments;
 mod signs;
 
 use crate::inquiry::Inquirer;
-use crate::observer::groups::Groups;
 use crate::observer::{ClusterView, KindView};
 use crate::replicas::Breaks;
 use crate::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
@@ -23,6 +22,7 @@ use signs::{Takeover, TakeoverWatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Groups;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use verdict::{detail, is_handover};

@@ -1,57 +1,45 @@
-//! The consensus groups of a cluster: one that holds all keys, or one for each shard.
+//! Shows the running cluster to a system that watches its own consensus groups.
 
-use faults::{BoxFuture, Shards};
+use super::ClusterView;
+use deploy::Deployment;
+use faults::Member;
 use history::NodeId;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
+use systems::RunningCluster;
 
-/// What a run knows of the groups, beyond the leader of the whole cluster. The defaults know nothing more.
-pub(crate) trait Groups: Send + Sync {
-    /// Waits until every group has a leader that its replicas follow.
-    fn await_leaders(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
-
-    /// Returns whether some group has had open transactions without a break for an unusually long time.
-    fn has_lasting_transactions(&self) -> bool {
-        false
-    }
-
-    /// Returns the leader of the group that faults aim at, or `None` if they aim at the leader of the cluster.
-    fn focused_leader(&self) -> Option<NodeId> {
-        None
-    }
-
-    /// Returns how often a group has changed its leader while faults aimed at it.
-    fn leader_changes(&self) -> u64 {
-        0
-    }
-
-    /// Chooses the group that the next faults aim at.
-    fn refocus(&self) {}
-
-    /// Records what the groups were doing when a fault began.
-    fn note_fault(&self, _id: u64) {}
-
-    /// Returns the groups as shards that faults can split and move.
-    fn shards(&self) -> Option<&dyn Shards> {
-        None
-    }
-
-    /// Waits for at most `limit` until the groups are at rest, and records their last digests.
-    fn conclude(&self, _limit: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
-
-    /// Stops observing.
-    fn stop(&self) {}
-
-    /// Returns the first write error, if any.
-    fn failure(&self) -> Option<String> {
-        None
-    }
+pub(crate) struct ObservedCluster {
+    pub(crate) deployment: Deployment,
+    pub(crate) view: Arc<ClusterView>,
 }
 
-/// A cluster without shards.
-pub(crate) struct OneGroup;
+impl RunningCluster for ObservedCluster {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.deployment.nodes()
+    }
 
-impl Groups for OneGroup {}
+    fn live(&self) -> Vec<NodeId> {
+        self.deployment.live()
+    }
+
+    fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.deployment.address(node)
+    }
+
+    fn member(&self, node: NodeId) -> Member {
+        self.deployment.member(node)
+    }
+
+    fn travel_time(&self) -> Duration {
+        self.deployment.travel_time()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.view.leader().map(|leader| leader.node)
+    }
+
+    fn record_violation(&self) {
+        self.view.record_violation();
+    }
+}

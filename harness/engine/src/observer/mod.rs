@@ -8,13 +8,12 @@
 //! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the
 //! clients' history uses any of this, but `recovery` judges a role or an index that stays wrong.
 //! If nodes report their exact Raft state, `safety` looks for contradictions in it. `elections` does the same
-//! for votes alone. `groups` says what else a run
-//! knows of the consensus groups, and `shards` observes it in a cluster with shards.
+//! for votes alone. `groups` lets a system
+//! with several consensus groups watch them.
 
 mod elections;
 pub(super) mod groups;
 mod safety;
-pub(super) mod shards;
 
 use deploy::Deployment;
 use elections::Elections;

@@ -7,8 +7,7 @@ use crate::monitors::fail_fast::RaftWatch;
 use crate::monitors::limits::LimitWatch;
 use crate::monitors::sampler::{Sampler, note_starvation};
 use crate::nemesis::NemesisHooks;
-use crate::observer::groups::{Groups, OneGroup};
-use crate::observer::shards::ShardObserver;
+use crate::observer::groups::ObservedCluster;
 use crate::observer::{ClusterView, Nodes, Observer};
 use crate::signals::Signals;
 use crate::waiting::show_wait;
@@ -35,7 +34,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use systems::{
-    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
+    ClientObservers, ClientSettings, Companion, Groups, KindProfile, NodeSettings, OneGroup, Route,
+    System,
 };
 use tokio::time::Instant;
 use workloads::{KvClient, Workload};
@@ -235,8 +235,9 @@ fn groups(
     view: &Arc<ClusterView>,
     recorder: &Arc<Recorder>,
 ) -> Result<Arc<dyn Groups>, Failure> {
-    let Some(calls) = plan.system().profile().shards else { return Ok(Arc::new(OneGroup)) };
-    Ok(ShardObserver::start(calls, deployment, folder, view, recorder, plan.seed.derive("focus"))?)
+    let Some(watch) = plan.system().profile().groups else { return Ok(Arc::new(OneGroup)) };
+    let cluster = ObservedCluster { deployment: deployment.clone(), view: Arc::clone(view) };
+    watch(Box::new(cluster), folder, recorder, plan.seed.derive("focus"))
 }
 
 /// Starts to stamp the logs, except those that the launcher stamps.

@@ -32,7 +32,7 @@ pub(super) struct FakeSystem {
 
 impl FakeSystem {
     pub(super) fn new(request: &Request, cluster: Cluster) -> Self {
-        let load = || clients::load(&request.selection(), ClientKind::Program).unwrap();
+        let load = || plans::catalog::load(&request.selection(), ClientKind::Program).unwrap();
         let file = is_file(&request.system).then(load);
         let mut profile = Profile::new("fake", "");
         if let Some(file) = file.as_deref().map(System::profile) {

@@ -8,7 +8,8 @@ use super::schedule::entries::{check_entries, find_fault};
 use super::schedule::{budget, kinds, pacing, rounds, upgrade};
 use super::schedule_file::{self, WrittenSchedule};
 use super::workload::{find_operations, find_promise, requested_workload};
-use super::{ClientCounts, Plan, PlanRecord, Request, Subject, choice, programs, ranges, scaling};
+use super::{ClientCounts, Plan, PlanRecord, Request, Subject, choice, programs, ranges};
+use crate::shards_and_relays;
 use faults::{Budget, NodeKind, Schedule};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
@@ -49,8 +50,9 @@ impl Plan {
         let system = subject.load(request.selection(), programs::workload_name(request))?;
         let time = request.least_time();
         let min_time = request.min_time();
-        let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
-        let system = scaling::with_layers(system, request.layers())?;
+        let request =
+            &Request { time, min_time, ..shards_and_relays::complete(request, &*system)? };
+        let system = shards_and_relays::with_layers(system, request.layers())?;
         subject.under_test = Some(system.clone());
         subject.start_model(request.model.as_deref(), &*system)?;
         let resolve = || Self::resolve_on(&*system, request, seed, subject);

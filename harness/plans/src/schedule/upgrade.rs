@@ -97,7 +97,8 @@ fn checked_version(mut new: Selection, upgrade: &UpgradePlan) -> Result<String, 
     // Words after a second `--` set no variables.
     let end_of_variables = new.arguments.iter().take_while(|word| *word != "--").count();
     new.arguments.splice(end_of_variables..end_of_variables, upgrade.words());
-    let checked = clients::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
+    let checked =
+        crate::catalog::load(&new, ClientKind::Unused).and_then(|new| new.check_prerequisites());
     let installation = checked.map_err(|failure| failure.within("`--upgrade-to`"))?;
     Ok(installation.version.unwrap_or_default())
 }

@@ -28,6 +28,8 @@ const CRATES: &[&str] = &[
     "faults",
     "mechanisms",
     "cluster",
+    "reference",
+    "tools",
 ];
 
 static IS_VERBOSE: AtomicBool = AtomicBool::new(false);

@@ -63,13 +63,13 @@ pub(super) fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, Strin
         }
         ListTopic::Systems => {
             let own = named("FILE.toml", "yours, described in a file: `harness help system-file`");
-            clients::all()
+            plans::catalog::all()
                 .iter()
                 .map(|system| named(system.name(), &system.profile().about))
                 .chain([own])
                 .collect()
         }
-        ListTopic::Bugs => clients::all()
+        ListTopic::Bugs => plans::catalog::all()
             .iter()
             .flat_map(|system| &system.profile().bugs)
             .map(|bug| named(bug.name, bug.about))

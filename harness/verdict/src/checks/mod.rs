@@ -21,10 +21,9 @@ mod promises;
 pub(crate) mod protocol;
 pub mod raft;
 pub(crate) mod recovery;
+pub(crate) mod reference;
 pub mod replicas;
-mod restores;
 pub(crate) mod revisions;
-pub(super) mod shards;
 mod spread;
 pub(crate) mod workload;
 
@@ -39,7 +38,8 @@ use super::failures::Gravity;
 use records::CrashKind;
 use records::Observation;
 use records::plan::built_in;
-use shards::map_only_warning;
+use reference::restores;
+use reference::shards::{self, map_only_warning};
 
 /// All checks, in the order in which they are shown.
 const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[

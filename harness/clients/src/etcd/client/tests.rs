@@ -200,7 +200,7 @@ struct Members3 {
 
 /// Starts three members that share a script, and creates the settings for a client.
 fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
-    crate::step_paused_time();
+    systems::samples::step_paused_time();
     let script =
         Arc::new(Mutex::new(Script { lines: lines.to_vec().into(), leader, ..Script::default() }));
     let mut addresses = Vec::new();

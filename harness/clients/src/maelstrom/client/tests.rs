@@ -61,7 +61,7 @@ async fn play(stream: TcpStream, does: Does) {
 /// Starts a bridge that plays one entry of the script on each connection, and creates a client that
 /// is pinned to it.
 async fn client(script: &'static [Does]) -> MaelstromClient {
-    crate::step_paused_time();
+    systems::samples::step_paused_time();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     tokio::spawn(async move {

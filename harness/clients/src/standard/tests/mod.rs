@@ -16,7 +16,7 @@ use records::values::exit::Failure;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
-use systems::described::ClientKind;
+use systems::described::{self, ClientKind};
 use systems::samples::client_settings;
 use systems::{ClientObservers, Selection, SharedSystem};
 use workloads::{Completion, Invocation, KvClient};
@@ -31,7 +31,8 @@ fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
     std::fs::write(&file, text).unwrap();
     let arguments = words.iter().map(|word| (*word).to_owned()).collect();
     let selection = Selection { arguments, ..Selection::named(file.path().to_str().unwrap()) };
-    crate::load(&selection, ClientKind::Program)
+    let system = described::create_for(&selection, ClientKind::Program, crate::catalog(&[]))?;
+    Ok(SharedSystem::Owned(system.into()))
 }
 
 /// A client that is pinned to n1.

@@ -56,7 +56,7 @@ const NODES: u16 = 5;
 type Column = Vec<(&'static str, &'static dyn System)>;
 
 fn built_in(name: &str) -> Column {
-    let system = clients::built_in(name).unwrap();
+    let system = crate::catalog::built_in(name).unwrap();
     let sharded = system.profile().scaling.map(|scaling| ("`--shards`", scaling.sharded));
     [("yes", system)].into_iter().chain(sharded).collect()
 }
@@ -68,7 +68,7 @@ fn system_files() -> Column {
     Vec::from(KEYS.map(|(cell, keys)| {
         fs::write(&path, format!("name = 'x'\nstart = ['x', '{{data}}']\n{REQUIRED}\n{keys}"))
             .unwrap();
-        (cell, clients::load(&selection, ClientKind::Program).unwrap().leak())
+        (cell, crate::catalog::load(&selection, ClientKind::Program).unwrap().leak())
     }))
 }
 

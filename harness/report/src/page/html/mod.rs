@@ -10,6 +10,7 @@ mod command_errors;
 mod details;
 mod failure;
 mod raft;
+mod shards;
 
 use super::build::timeline;
 use super::clock::micros;
@@ -66,7 +67,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Html {
             (messages::section(folder))
             (failure::checks(page))
             (failure::others(page))
-            (details::shards(folder))
+            (shards::shards(folder))
             (details::sections(page, inputs))
             (Html::from_already_escaped_const(include_str!("../assets/legend.html")))
         }

@@ -80,7 +80,7 @@ fn rows(journal: &NightJournal) -> Vec<HuntRow<'_>> {
 /// Returns a night with a command for each chosen bug. The same commands without a bug come first, as controls.
 pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
     let mut bugs: Vec<_> =
-        clients::all().iter().flat_map(|system| system.profile().bugs.clone()).collect();
+        plans::catalog::all().iter().flat_map(|system| system.profile().bugs.clone()).collect();
     let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     if let Some(name) = args.bugs.iter().find(|name| !known.contains(&name.as_str())) {
         return Err(Failure::unknown_name("bug", name, "--bugs", &known));
@@ -115,7 +115,7 @@ pub(crate) fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
 
 /// Adds the shards and relays that a cluster needs for `bug` to have an effect.
 fn with_layers(mut command: RunCommand, bug: &str) -> RunCommand {
-    let scaling = clients::all().iter().find_map(|system| system.profile().scaling);
+    let scaling = plans::catalog::all().iter().find_map(|system| system.profile().scaling);
     let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug)).unwrap_or_default();
     for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
         if let Some(count) = count {

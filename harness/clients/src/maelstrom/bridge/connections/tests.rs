@@ -29,7 +29,7 @@ async fn line(stream: &mut BufReader<TcpStream>) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn what_waits_for_a_peer_goes_out_once_somebody_listens_again() {
-    crate::step_paused_time();
+    systems::samples::step_paused_time();
     let (listener, address) = port().await;
     let queue = Queue::new("n0".to_owned(), Log::kept().0);
     let carrying = tokio::spawn(send_to_peer(Arc::clone(&queue), address));
