@@ -47,6 +47,8 @@ pub mod moments;
 mod nemesis;
 mod network;
 mod random;
+#[cfg(feature = "samples")]
+pub mod samples;
 mod schedule;
 mod target;
 
@@ -61,6 +63,7 @@ pub use environment::{
 pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
 pub use environment::{Disturbance, PacketCounts, Packets};
+pub use environment::{Leaders, Processes, Run};
 pub use error::{BoxFuture, EnvironmentError, TryFuture};
 pub use fault::{Budget, Capability, Claim, Class, Context, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;

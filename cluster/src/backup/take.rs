@@ -4,11 +4,12 @@
 //! another revision. A broken stream of entries is resumed on any node, because committed entries are
 //! the same everywhere.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
@@ -160,7 +161,7 @@ struct SharedWriter(Arc<Mutex<Writer>>);
 
 impl SharedWriter {
     fn lock(&self) -> MutexGuard<'_, Writer> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     async fn run<T: Send + 'static>(

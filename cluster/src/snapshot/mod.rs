@@ -20,8 +20,9 @@ mod receive;
 mod tests;
 mod writer;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::bug::{Bug, Bugs};
 use crate::kv::Store;
@@ -206,7 +207,7 @@ impl SnapshotFiles {
     }
 
     fn installing(&self) -> MutexGuard<'_, ()> {
-        self.install.lock().unwrap_or_else(PoisonError::into_inner)
+        self.install.lock()
     }
 
     fn failed(&self, action: &'static str, file: &str, source: io::Error) -> SnapshotError {

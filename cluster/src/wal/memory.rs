@@ -11,12 +11,12 @@
 //!   treated as written, and is lost at the next [`MemoryDisk::crash`] or [`MemoryDisk::evict`]
 //!   unless it is written again.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::sync::Arc;
 use std::time::Duration;
+use std::{io, thread};
 
 use super::disk::{Disk, DiskFile};
 
@@ -204,7 +204,7 @@ impl MemoryDisk {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }
 

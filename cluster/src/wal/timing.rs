@@ -3,7 +3,8 @@
 //! A histogram learns of a sync only when the sync ends. The start of the running sync is therefore
 //! kept too, so that a disk that hangs can be seen while it hangs.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::histogram::Histogram;
@@ -55,6 +56,6 @@ impl SyncTimer {
     }
 
     fn started(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.started.lock().unwrap_or_else(PoisonError::into_inner)
+        self.started.lock()
     }
 }

@@ -30,7 +30,7 @@ impl NodeReply {
 /// Returns the disks of the environment.
 pub(crate) fn disks<'a>(context: &Context<'a>) -> Result<&'a dyn Disks, EnvironmentError> {
     let missing = || EnvironmentError("the nodes have no simulated disk".to_owned());
-    context.environment.disks().ok_or_else(missing)
+    context.environment.disks.ok_or_else(missing)
 }
 
 /// Sends the same command to the disk of every chosen node.
@@ -75,7 +75,7 @@ async fn command_each(
 pub(crate) async fn kill_together(
     context: &Context<'_>,
 ) -> Result<Vec<ObservedProcess>, EnvironmentError> {
-    let kills = context.nodes.iter().map(|&node| context.environment.kill(node));
+    let kills = context.nodes.iter().map(|&node| context.environment.processes.kill(node));
     let killed: Result<Vec<_>, _> = run_all(kills.collect()).await.into_iter().collect();
     let mut killed = killed?;
     killed.sort_by_key(|process| process.node);
@@ -87,7 +87,7 @@ pub(crate) async fn kill_together(
 pub(crate) async fn kill_all(context: &Context<'_>) -> Vec<ObservedProcess> {
     let mut killed = Vec::new();
     for &node in context.nodes {
-        killed.extend(context.environment.kill(node).await.ok());
+        killed.extend(context.environment.processes.kill(node).await.ok());
     }
     killed
 }

@@ -74,7 +74,7 @@ impl SmallForm {
     pub fn vary(
         class: &dyn Fault,
         draft: &mut Draft,
-        environment: &dyn Environment,
+        environment: &Environment<'_>,
         random: &mut Random,
     ) {
         if class.class().is_own {
@@ -82,7 +82,7 @@ impl SmallForm {
         }
 
         draft.how = match class.name() {
-            class_name::KILL if environment.can_shut_down() && random.chance(30) => {
+            class_name::KILL if environment.processes.can_shut_down() && random.chance(30) => {
                 // A start takes between milliseconds and seconds, so `again_ms` is drawn on a
                 // logarithmic scale, from 4 ms to about a second.
                 let least = 4 << random.below(8);
@@ -107,8 +107,8 @@ impl SmallForm {
     }
 }
 
-fn has_peer_connections(environment: &dyn Environment) -> bool {
-    let nodes = environment.nodes();
+fn has_peer_connections(environment: &Environment<'_>) -> bool {
+    let nodes = environment.processes.nodes();
     let mut links = links_touching(&nodes, &nodes).into_iter();
-    links.any(|link| environment.network().opened_connections(link) > 0)
+    links.any(|link| environment.network.opened_connections(link) > 0)
 }

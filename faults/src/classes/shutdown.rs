@@ -17,7 +17,7 @@ const RETRY_LIMIT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(2);
 
 pub(super) async fn stop_all(context: &Context<'_>) -> Result<Value, EnvironmentError> {
-    let stops = context.nodes.iter().map(|&node| context.environment.shut_down(node));
+    let stops = context.nodes.iter().map(|&node| context.environment.processes.shut_down(node));
     let stops: Result<Vec<_>, _> = run_all(stops.collect()).await.into_iter().collect();
     Ok(json!(stops?))
 }
@@ -40,7 +40,7 @@ pub(super) async fn stop_again(
 }
 
 async fn start_and_stop(
-    environment: &dyn Environment,
+    environment: &Environment<'_>,
     node: NodeId,
     uptime: Duration,
 ) -> Result<ObservedShutdown, EnvironmentError> {
@@ -48,7 +48,7 @@ async fn start_and_stop(
         sleep(uptime).await;
         let deadline = Instant::now() + RETRY_LIMIT;
         loop {
-            match environment.shut_down(node).await {
+            match environment.processes.shut_down(node).await {
                 // The process may not have started yet.
                 Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
                 stopped => return stopped,
@@ -56,7 +56,7 @@ async fn start_and_stop(
         }
     };
     // The start fails if the stop interrupts it.
-    let (_started, stopped) = tokio::join!(environment.restart(node), stop);
+    let (_started, stopped) = tokio::join!(environment.processes.restart(node), stop);
     stopped
 }
 

@@ -55,7 +55,7 @@ pub(crate) async fn end_plan(
     context: &Context<'_>,
     seen: &Value,
 ) -> Result<Vec<TrafficDelta>, EnvironmentError> {
-    let network = context.environment.network();
+    let network = context.environment.network;
     let applied = context.wiring.remove(network, context.entry.id).await?;
     Ok(deltas_since(seen, &applied))
 }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 /// Everything that a fault needs to be injected and healed.
 pub struct Context<'a> {
     /// The system under test.
-    pub environment: &'a dyn Environment,
+    pub environment: &'a Environment<'a>,
     /// The network rules of all active faults.
     pub wiring: &'a ActivePlans,
     /// The schedule entry that is being played.
@@ -62,7 +62,7 @@ impl<'a> Context<'a> {
     /// Returns the administrative operations of the system.
     pub(crate) fn administration(&self) -> Result<&'a dyn Administration, EnvironmentError> {
         let missing = || EnvironmentError("this cluster cannot be administered".to_owned());
-        self.environment.administration().ok_or_else(missing)
+        self.environment.administration.ok_or_else(missing)
     }
 
     /// Adds the fault's rules to the network, replacing its earlier rules. Returns when they are in effect.
@@ -70,7 +70,7 @@ impl<'a> Context<'a> {
         &self,
         plan: NetworkPlan,
     ) -> Result<AppliedPlan, EnvironmentError> {
-        self.wiring.add(self.environment.network(), self.entry.id, plan).await
+        self.wiring.add(self.environment.network, self.entry.id, plan).await
     }
 
     /// Runs an action on each affected node in turn, continuing past errors. Returns all results or the first error.
@@ -88,7 +88,7 @@ impl<'a> Context<'a> {
     /// Restarts every affected node that is down, continuing past errors. The nodes start together, because a node
     /// may become ready only once its peers are back.
     pub(crate) async fn restart_all(&self) -> Result<Vec<ObservedProcess>, EnvironmentError> {
-        let restarts = self.nodes.iter().map(|&node| self.environment.restart(node));
+        let restarts = self.nodes.iter().map(|&node| self.environment.processes.restart(node));
         let mut restarted: Vec<ObservedProcess> =
             run_all(restarts.collect()).await.into_iter().collect::<Result<_, _>>()?;
         restarted.sort_by_key(|process| process.node);

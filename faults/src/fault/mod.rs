@@ -110,14 +110,14 @@ pub trait Fault: Send + Sync {
     }
 
     /// Returns the nodes that the entry would not change. They are never chosen.
-    fn unchanged_nodes(&self, _environment: &dyn Environment, _entry: &Entry) -> Vec<NodeId> {
+    fn unchanged_nodes(&self, _environment: &Environment<'_>, _entry: &Entry) -> Vec<NodeId> {
         Vec::new()
     }
 
     /// Returns the links among `nodes` that the fault holds, given the affected nodes in `chosen`.
     fn cut(
         &self,
-        _environment: &dyn Environment,
+        _environment: &Environment<'_>,
         _entry: &Entry,
         _nodes: &[NodeId],
         _chosen: &[NodeId],

@@ -68,9 +68,9 @@ impl Player<'_> {
             let waited = start.elapsed();
             let due_moments =
                 (0..aim.any_of.len()).take_while(|place| aim.delay(*place) <= waited).count();
-            for node in environment.nodes() {
+            for node in environment.processes.nodes() {
                 let last_look = last_looks.remove(&node);
-                let now = environment.now();
+                let now = environment.run.now();
                 let command = match (free.contains(&node), last_look) {
                     (true, None) => stop_at(aim, waited, entry.seed),
                     (true, Some(_)) => Report,
@@ -116,7 +116,7 @@ impl Player<'_> {
     fn free_nodes(&self, entry: &Entry, fault: &dyn Fault) -> Vec<NodeId> {
         let scope = Scope::of(entry, self.environment);
         let leader = scope.leader();
-        let dead = self.environment.dead_nodes();
+        let dead = self.environment.processes.dead_nodes();
         let active = self.active.lock();
         let hit = self.hit.lock();
         let fits = |node: &NodeId| match (entry.same_as, entry.target) {
@@ -138,7 +138,8 @@ impl Player<'_> {
     }
 
     pub(super) async fn release_disks(&self) {
-        watch_all(self.environment, &self.environment.nodes(), Release, Stage::Running).await;
+        watch_all(self.environment, &self.environment.processes.nodes(), Release, Stage::Running)
+            .await;
     }
 
     /// Injects a fault at the moment that was `reached`, releases the disks, and records the
@@ -152,7 +153,7 @@ impl Player<'_> {
         context: &Context<'_>,
         reached: Reached,
     ) -> Result<Value, EnvironmentError> {
-        let mut others = self.environment.nodes();
+        let mut others = self.environment.processes.nodes();
         others.retain(|node| !context.nodes.contains(node));
 
         let release_early = async {
@@ -166,7 +167,7 @@ impl Player<'_> {
             }
         };
 
-        let inject = async { (fault.inject(context).await, self.environment.now()) };
+        let inject = async { (fault.inject(context).await, self.environment.run.now()) };
         let ((injected, in_effect), ()) = tokio::join!(inject, release_early);
         self.release_disks().await;
 
@@ -211,7 +212,7 @@ impl Player<'_> {
 
         let moment = async {
             loop {
-                let not_before = environment.now();
+                let not_before = environment.run.now();
                 sleep(POLL).await;
                 if let Some((place, moment)) =
                     watch(environment, node, Report, Stage::Restart, &aim.any_of).await
@@ -275,7 +276,7 @@ impl Player<'_> {
             receipt.set_strike(&strike);
         });
 
-        let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
+        let Some(mut log) = self.environment.moments.map(|log| log.lock()) else { return };
         let class =
             SmallForm::of(&entry.fault, &entry.how).map_or(&*entry.fault, |form| form.name());
         log.catalog.update(&moment, |record| {

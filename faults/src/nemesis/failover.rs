@@ -120,7 +120,7 @@ impl Failover {
     pub(super) fn aim(
         &mut self,
         entry: &mut Entry,
-        environment: &dyn Environment,
+        environment: &Environment<'_>,
     ) -> Option<NodeId> {
         if self.election.is_some() || entry.target != Target::Leader {
             return None;

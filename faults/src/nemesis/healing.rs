@@ -41,7 +41,7 @@ pub(super) async fn heal(
 
         sleep(HEAL_PAUSE).await;
         // The command of an own fault may need a node that another fault has crashed meanwhile.
-        let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);
+        let is_down = |node: &NodeId| context.environment.processes.dead_nodes().contains(node);
         let needs_nodes = fault.class().is_own && !fault.class().takes_down;
         while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < node_wait_end {
             sleep(HEAL_PAUSE).await;

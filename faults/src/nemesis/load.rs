@@ -34,6 +34,6 @@ impl Player<'_> {
         let mut loads = self.loads.lock();
         loads.remove(&id);
         loads.extend(load.map(|load| (id, load)));
-        self.environment.change_load(loads.values().next_back().copied().unwrap_or_default());
+        self.environment.run.change_load(loads.values().next_back().copied().unwrap_or_default());
     }
 }

@@ -102,17 +102,17 @@ impl Nemesis {
     /// faults are healed at once and no more faults are injected.
     pub async fn play(
         schedule: &Schedule,
-        environment: &dyn Environment,
+        environment: Environment<'_>,
         stop: impl Future<Output = ()> + Send,
     ) -> PlayedSchedule {
-        Self::play_with(schedule, environment, Box::pin(stop)).await
+        Self::play_with(schedule, &environment, Box::pin(stop)).await
     }
 
     /// Plays all entries concurrently. When `stop` completes, they heal their faults and end early.
     /// `stop` is boxed, so that this function is compiled once, and not for each caller.
     async fn play_with(
         schedule: &Schedule,
-        environment: &dyn Environment,
+        environment: &Environment<'_>,
         stop: BoxFuture<'_, ()>,
     ) -> PlayedSchedule {
         let player = Player::new(environment);
@@ -149,7 +149,7 @@ impl Nemesis {
 
 /// A schedule that is being played. If it is dropped early, it releases all active faults.
 struct Player<'a> {
-    environment: &'a dyn Environment,
+    environment: &'a Environment<'a>,
     start: Instant,
     plans: ActivePlans,
     active: Mutex<BTreeMap<u64, ActiveFault>>,
@@ -189,7 +189,7 @@ type EndedFault = (Receipt, Option<String>);
 type HealResult = Result<Evidence, (EnvironmentError, Cause)>;
 
 impl<'a> Player<'a> {
-    fn new(environment: &'a dyn Environment) -> Self {
+    fn new(environment: &'a Environment<'a>) -> Self {
         let start = Instant::now();
         let plans = ActivePlans::default();
         let active = Mutex::default();
@@ -207,7 +207,7 @@ impl<'a> Player<'a> {
             seen = self.wait_for(entry) => seen,
         };
         let inject = |ended| self.inject_and_heal(entry, fault, event_seen, ended);
-        quiet::unless_quiet(self.environment.quiet(), stopped, inject).await.flatten()
+        quiet::unless_quiet(self.environment.quiet.cloned(), stopped, inject).await.flatten()
     }
 
     /// Plays a fault that is due. It is healed early when `stopped` is set. Returns `None` if its moment did not come.
@@ -244,7 +244,8 @@ impl<'a> Player<'a> {
             return Some(self.end(entry.id, None, Ok(evidence)));
         }
 
-        let restarts = restart_time(self.environment.restart_limit(), receipt.nodes.len());
+        let restarts =
+            restart_time(self.environment.processes.restart_limit(), receipt.nodes.len());
         let inject: TryFuture<'_, Value> = match reached {
             Some(reached) => Box::pin(self.strike(fault, &context, reached)),
             None => fault.inject(&context),
@@ -255,7 +256,7 @@ impl<'a> Player<'a> {
         let mut seen = injected.unwrap_or_default();
 
         if failure.is_none() {
-            let in_effect = self.environment.now();
+            let in_effect = self.environment.run.now();
             self.update(entry.id, |receipt| receipt.in_effect = Some(in_effect));
             let longest = entry.duration + INJECT_LIMIT + restarts;
             let sustained =
@@ -304,7 +305,7 @@ impl<'a> Player<'a> {
             }
             sleep(LEADER_POLL).await;
         }
-        let seen = self.environment.now();
+        let seen = self.environment.run.now();
         sleep_until((Instant::now() + after).min(latest)).await;
         Some(seen)
     }
@@ -327,7 +328,7 @@ impl<'a> Player<'a> {
         let spared = if let Some(cluster) = &cluster
             && fault.class().damages_files
         {
-            let damaged: Vec<NodeId> = scope.among(self.environment.damaged_nodes());
+            let damaged: Vec<NodeId> = scope.among(self.environment.processes.damaged_nodes());
             spared_from_damage(nodes, &damaged, &cluster.budget)
         } else {
             Vec::new()
@@ -345,7 +346,7 @@ impl<'a> Player<'a> {
         }
 
         let leader = self.leader_for(fault, &scope);
-        let avoided = entry.target.avoided(nodes, &excluded, &self.environment.leaders());
+        let avoided = entry.target.avoided(nodes, &excluded, &self.environment.leaders.leaders());
         let mut random = Random::new(entry.seed, TARGET_STREAM);
         let mut hit = self.hit.lock();
         let mut resolved = entry
@@ -376,7 +377,7 @@ impl<'a> Player<'a> {
         let load = if limit_note.is_some() { resolved.nodes.len() } else { load.nodes() };
         hit.insert(entry.id, resolved.nodes.clone());
 
-        let mut receipt = Receipt::begin(entry, self.environment.now());
+        let mut receipt = Receipt::begin(entry, self.environment.run.now());
         if !resolved.nodes.is_empty() {
             receipt.cut = scope.cut(fault, entry, &resolved.nodes);
         }
@@ -384,7 +385,7 @@ impl<'a> Player<'a> {
         receipt.event_seen = event_seen;
         receipt.note = limit_note.or(resolved.note);
 
-        self.environment.record(&entry.fault, event(&receipt, "start"));
+        self.environment.run.record(&entry.fault, event(&receipt, "start"));
         let begun = ActiveFault {
             receipt: receipt.clone(),
             down: fault.class().takes_down,
@@ -400,7 +401,7 @@ impl<'a> Player<'a> {
 
     /// Returns the node that `leader` means. With shards, only the group that keeps the map transfers its leadership.
     fn leader_for(&self, fault: &dyn Fault, scope: &Scope<'_>) -> Option<NodeId> {
-        match self.environment.shards() {
+        match self.environment.shards {
             Some(shards) if fault.class().power == Capability::Transfer => shards.map_leader(),
             _ => scope.leader(),
         }
@@ -429,7 +430,7 @@ impl<'a> Player<'a> {
         let budget = scope.budget()?;
         let unrecovered = self.unrecovered.lock().clone();
         let mut lost: BTreeSet<NodeId> =
-            scope.among(self.environment.dead_nodes().into_iter().chain(unrecovered));
+            scope.among(self.environment.processes.dead_nodes().into_iter().chain(unrecovered));
 
         let now = Instant::now();
         // A node is not lost while the schedule expects it to be down.
@@ -474,7 +475,7 @@ impl<'a> Player<'a> {
         let mut heal_error = None;
         match healed {
             Ok(proof) => {
-                receipt.healed = Some(self.environment.now());
+                receipt.healed = Some(self.environment.run.now());
                 receipt.set_evidence(proof.evidence);
                 receipt.effective = proof.effective && play_error.is_none();
                 receipt.reason = proof.reason;
@@ -499,13 +500,13 @@ impl<'a> Player<'a> {
             receipt.reason = play_error;
         }
 
-        self.environment.record(&receipt.fault, event(&receipt, "end"));
-        self.environment.receipt(&receipt);
+        self.environment.run.record(&receipt.fault, event(&receipt, "end"));
+        self.environment.run.receipt(&receipt);
         (receipt, heal_error)
     }
 
     async fn release_network(&self) -> Result<(), EnvironmentError> {
-        let network = self.environment.network();
+        let network = self.environment.network;
         with_time_limit(HEAL_LIMIT, "the last heal", network.apply(NetworkPlan::default()))
             .await
             .map(drop)
@@ -525,8 +526,8 @@ impl Drop for Player<'_> {
         for ActiveFault { mut receipt, .. } in active.into_values() {
             receipt.reason = "the run was abandoned while it was in effect".to_owned();
             Cause::Other.store(&mut receipt.evidence);
-            self.environment.record(&receipt.fault, event(&receipt, "end"));
-            self.environment.receipt(&receipt);
+            self.environment.run.record(&receipt.fault, event(&receipt, "end"));
+            self.environment.run.receipt(&receipt);
         }
     }
 }

@@ -83,10 +83,11 @@ impl Nemesis {
     pub async fn play_rounds<F: Future<Output = Option<Duration>> + Send>(
         settings: &Settings,
         playback: &Playback,
-        environment: &dyn Environment,
+        environment: Environment<'_>,
         await_takeover: impl Fn(NodeId) -> F + Send + Sync,
         stop: impl Future<Output = ()> + Send,
     ) -> PlayedSchedule {
+        let environment = &environment;
         let mut stop = std::pin::pin!(stop);
         let mut is_stopped = false;
         let mut played = PlayedSchedule::default();
@@ -95,7 +96,13 @@ impl Nemesis {
         let mut last_round = (Schedule::default(), Vec::new());
 
         // The disks count their moments from now on.
-        watch_all(environment, &environment.nodes(), WatchCommand::Report, Stage::Running).await;
+        watch_all(
+            environment,
+            &environment.processes.nodes(),
+            WatchCommand::Report,
+            Stage::Running,
+        )
+        .await;
 
         while !is_stopped && played.unhealed.is_empty() {
             let next = tokio::select! {
@@ -135,7 +142,7 @@ impl Nemesis {
                 }
             };
             let PlayedSchedule { receipts, unhealed } =
-                Self::play(&schedule, environment, early_end).await;
+                Self::play(&schedule, *environment, early_end).await;
 
             if is_measuring {
                 interlude.generator.failover.learn(&schedule.entries[0].fault);
@@ -156,7 +163,7 @@ impl Nemesis {
 
 /// What happens between two rounds.
 struct Interlude<'a> {
-    environment: &'a dyn Environment,
+    environment: &'a Environment<'a>,
     generator: Generator<'a>,
     silence: SilenceWatch<'a>,
     roll_calls: RollCalls,
@@ -173,7 +180,7 @@ struct Interlude<'a> {
 }
 
 impl<'a> Interlude<'a> {
-    fn new(settings: &Settings, playback: &'a Playback, environment: &'a dyn Environment) -> Self {
+    fn new(settings: &Settings, playback: &'a Playback, environment: &'a Environment<'a>) -> Self {
         let start = Instant::now();
         let generator = Generator::new(settings, playback, environment);
         Self {
@@ -203,10 +210,20 @@ impl<'a> Interlude<'a> {
     /// round.
     async fn await_round(&mut self, schedule: &Schedule, receipts: &[Receipt]) -> Option<Round> {
         let environment = self.environment;
-        environment.recovered().await;
+        environment.run.recovered().await;
+        if let Some(mut quiet) = environment.quiet.cloned() {
+            // A round that began in a quiet period would lose its faults. An error means that the run has ended.
+            let _ = quiet.wait_for(|is_quiet| !is_quiet).await;
+        }
         // Many servers count as ready while their start goes on.
         watch_all(environment, &restarted(receipts), WatchCommand::Report, Stage::Restart).await;
-        watch_all(environment, &environment.nodes(), WatchCommand::Report, Stage::Running).await;
+        watch_all(
+            environment,
+            &environment.processes.nodes(),
+            WatchCommand::Report,
+            Stage::Running,
+        )
+        .await;
         self.generator.learn(schedule, receipts);
         self.further_end = None;
 
@@ -229,7 +246,7 @@ impl<'a> Interlude<'a> {
         }
 
         loop {
-            let (class, left) = environment.further_round().await?;
+            let (class, left) = environment.run.further_round().await?;
             self.further_end = Some(Instant::now() + left);
             // A replay goes on with the rounds that the original has played at this point.
             let is_listed = self.listed.front().is_some_and(|round| {
@@ -316,7 +333,7 @@ impl<'a> Interlude<'a> {
     /// Keeps a round for a replay. That must happen before it is played, because a failure may end the run within it.
     fn record(&self, round: Round) -> Round {
         if round.name != Round::WRITTEN
-            && let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock())
+            && let Some(mut log) = self.environment.moments.map(|log| log.lock())
         {
             log.record(round.clone());
         }

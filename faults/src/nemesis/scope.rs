@@ -9,33 +9,36 @@ use history::NodeId;
 
 /// The nodes among which the target of an entry is chosen.
 pub(super) struct Scope<'a> {
-    environment: &'a dyn Environment,
+    environment: &'a Environment<'a>,
     kind: Option<&'a NodeKind>,
     pub(super) nodes: Vec<NodeId>,
 }
 
 impl<'a> Scope<'a> {
-    pub(super) fn of(entry: &Entry, environment: &'a dyn Environment) -> Self {
-        Self::of_kind(NodeKind::of(entry, environment.kinds()), environment)
+    pub(super) fn of(entry: &Entry, environment: &'a Environment<'a>) -> Self {
+        Self::of_kind(NodeKind::of(entry, environment.kinds), environment)
     }
 
-    pub(super) fn of_kind(kind: Option<&'a NodeKind>, environment: &'a dyn Environment) -> Self {
-        let nodes = kind.map_or_else(|| environment.nodes(), |kind| kind.nodes.clone());
+    pub(super) fn of_kind(kind: Option<&'a NodeKind>, environment: &'a Environment<'a>) -> Self {
+        let nodes = kind.map_or_else(|| environment.processes.nodes(), |kind| kind.nodes.clone());
         Self { environment, kind, nodes }
     }
 
     pub(super) fn budget(&self) -> Option<Budget> {
-        self.kind.map(|kind| kind.budget).or_else(|| self.environment.budget())
+        self.kind.map(|kind| kind.budget).or_else(|| self.environment.budget)
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
-        self.kind.map_or_else(|| self.environment.leader(), |kind| self.environment.leader_of(kind))
+        self.kind.map_or_else(
+            || self.environment.leaders.leader(),
+            |kind| self.environment.leaders.leader_of(kind),
+        )
     }
 
     pub(super) fn leader_changes(&self) -> u64 {
         match self.kind {
-            Some(kind) => self.environment.leader_changes_of(kind),
-            None => self.environment.leader_changes(),
+            Some(kind) => self.environment.leaders.leader_changes_of(kind),
+            None => self.environment.leaders.leader_changes(),
         }
     }
 
@@ -51,7 +54,7 @@ impl<'a> Scope<'a> {
     /// divide only the kind, because they would otherwise divide the other kinds beyond their budgets.
     pub(super) fn cut(&self, fault: &dyn Fault, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
         let nodes = match entry.shape {
-            None | Some(Isolate | OneWayIn | OneWayOut) => &self.environment.nodes(),
+            None | Some(Isolate | OneWayIn | OneWayOut) => &self.environment.processes.nodes(),
             Some(_) => &self.nodes,
         };
         fault.cut(self.environment, entry, nodes, chosen)

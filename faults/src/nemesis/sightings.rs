@@ -17,15 +17,15 @@ pub(super) enum Stage {
 /// Sends a command to the node's disk and relays, and adds all that the node has done since the last call to the catalog. Returns the
 /// moment at which either has stopped, or else the first of the `wanted` ones that came, each with its index.
 pub(super) async fn watch(
-    environment: &dyn Environment,
+    environment: &Environment<'_>,
     node: NodeId,
     command: WatchCommand,
     stage: Stage,
     wanted: &[Moment],
 ) -> Option<(usize, Moment)> {
-    let log = environment.moments()?;
-    let of_messages = environment.messages().map(|relays| relays.watch(node, &command));
-    let Sightings { mut seen, mut reached, .. } = match environment.disks() {
+    let log = environment.moments?;
+    let of_messages = environment.messages.map(|relays| relays.watch(node, &command));
+    let Sightings { mut seen, mut reached, .. } = match environment.disks {
         // A disk that is broken fails the next fault that needs it.
         Some(disks) => disks.watch(node, command).await.unwrap_or_default(),
         None => Sightings::default(),
@@ -44,11 +44,11 @@ pub(super) async fn watch(
         }
         *seen.entry(moment).or_default() += 1;
     };
-    for line in environment.new_log_lines(node) {
+    for line in environment.processes.new_log_lines(node) {
         add(Moment::of_line(&line), Some(line.as_str()));
     }
 
-    let mut log = log.lock().ok()?;
+    let mut log = log.lock();
     let counts = connections(environment, node);
     let [opened, accepted] = counts;
     let [opened_before, accepted_before] = log.connections.insert(node, counts).unwrap_or(counts);
@@ -84,7 +84,7 @@ fn describes_line(moment: &Moment, line: &str) -> bool {
 
 /// Like [`watch`], for several nodes and no wanted moment.
 pub(super) async fn watch_all(
-    environment: &dyn Environment,
+    environment: &Environment<'_>,
     nodes: &[NodeId],
     command: WatchCommand,
     stage: Stage,
@@ -92,14 +92,14 @@ pub(super) async fn watch_all(
     for node in nodes {
         watch(environment, *node, command.clone(), stage, &[]).await;
     }
-    if let Some(Ok(mut log)) = environment.moments().map(|log| log.lock()) {
-        log.note_growth(environment.now());
+    if let Some(mut log) = environment.moments.map(|log| log.lock()) {
+        log.note_growth(environment.run.now());
     }
 }
 
 /// Returns how many connections the node has opened to its peers, and accepted from them.
-fn connections(environment: &dyn Environment, node: NodeId) -> [u64; 2] {
-    let peers = environment.nodes().into_iter().filter(|peer| *peer != node);
-    let opened = |from, to| environment.network().opened_connections(Link::new(from, to));
+fn connections(environment: &Environment<'_>, node: NodeId) -> [u64; 2] {
+    let peers = environment.processes.nodes().into_iter().filter(|peer| *peer != node);
+    let opened = |from, to| environment.network.opened_connections(Link::new(from, to));
     peers.fold([0, 0], |[out, into], peer| [out + opened(node, peer), into + opened(peer, node)])
 }

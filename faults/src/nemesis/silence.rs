@@ -31,7 +31,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Decides which faults are held, and for how long.
 pub(super) struct SilenceWatch<'a> {
-    environment: &'a dyn Environment,
+    environment: &'a Environment<'a>,
     /// `None` if the system claims no limit, or once a silence has lasted for the whole limit.
     limit: Option<Duration>,
     deadline: Duration,
@@ -55,7 +55,7 @@ pub(super) struct Hold {
 }
 
 impl<'a> SilenceWatch<'a> {
-    pub(super) fn new(playback: &Playback, environment: &'a dyn Environment) -> Self {
+    pub(super) fn new(playback: &Playback, environment: &'a Environment<'a>) -> Self {
         Self {
             environment,
             limit: playback.failover_limit,
@@ -94,7 +94,7 @@ impl<'a> SilenceWatch<'a> {
             // An election that needs every remaining node takes more tries.
             let least = if entry.target == Target::LeaderMinority { part * 2 } else { part };
             longest = if is_proof { whole_wait } else { longest.clamp(least, limit - part) };
-            self.environment.prolong(true);
+            self.environment.run.prolong(true);
         }
 
         let longest = longest.max(planned);
@@ -105,7 +105,7 @@ impl<'a> SilenceWatch<'a> {
 
     /// Returns whether the nodes have had their `limit` since the last fault.
     fn is_whole(&self, limit: Duration) -> bool {
-        self.disturbed.is_none_or(|time| self.environment.has_waited(time.elapsed(), limit))
+        self.disturbed.is_none_or(|time| self.environment.run.has_waited(time.elapsed(), limit))
     }
 
     /// Takes note of a round that has ended.
@@ -121,7 +121,7 @@ impl<'a> SilenceWatch<'a> {
             round.schedule.entries.iter_mut().for_each(|entry| entry.duration = hold.planned);
             self.suspect = Some(round);
         }
-        self.environment.prolong(self.suspect.is_some());
+        self.environment.run.prolong(self.suspect.is_some());
     }
 
     /// Rests until the cluster must be whole, and returns the round that met silence. Returns `None` at once if there
@@ -143,11 +143,11 @@ impl Hold {
     pub(super) async fn await_service(
         &mut self,
         measured: impl Future<Output = ()>,
-        environment: &dyn Environment,
+        environment: &Environment<'_>,
     ) {
         let mut measured = pin!(measured);
         let mut is_measured = false;
-        let mut writes = environment.acknowledged_writes();
+        let mut writes = environment.run.acknowledged_writes();
         let mut first_write = None;
         let mut last_write: Option<Instant> = None;
         let planned_end = self.start + self.planned;
@@ -163,7 +163,7 @@ impl Hold {
                 () = sleep_until(next_look) => {}
             }
 
-            let earlier = std::mem::replace(&mut writes, environment.acknowledged_writes());
+            let earlier = std::mem::replace(&mut writes, environment.run.acknowledged_writes());
             if writes > earlier && self.start.elapsed() > INJECTION_TIME {
                 first_write.get_or_insert_with(Instant::now);
                 last_write = Some(Instant::now());
@@ -188,10 +188,10 @@ impl Hold {
     }
 
     /// Returns whether the fault has lasted for long enough. A proof does not count the time lost to a busy machine.
-    fn has_expired(&self, environment: &dyn Environment) -> bool {
+    fn has_expired(&self, environment: &Environment<'_>) -> bool {
         let waited = self.start.elapsed();
         if self.is_proof {
-            environment.has_waited(waited, self.longest)
+            environment.run.has_waited(waited, self.longest)
         } else {
             waited >= self.longest
         }

@@ -2,7 +2,7 @@
 //! as effective.
 
 use crate::entries::plain_entry;
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{Cause, Entry, Nemesis, Receipt, Schedule, Target};
 use history::NodeId;
 use serde_json::{Value, json};
@@ -16,7 +16,8 @@ async fn play_fault(stage: &FakeEnvironment, fault: &str, target: Target) -> Rec
 async fn one_with(stage: &FakeEnvironment, fault: &str, target: Target, how: Value) -> Receipt {
     let entry = Entry { how, seed: 3, ..plain_entry(fault, target, 1000, 300) };
     stage.lead(2);
-    let played = Nemesis::play(&Schedule { entries: vec![entry] }, stage, pending()).await;
+    let played =
+        Nemesis::play(&Schedule { entries: vec![entry] }, stage.environment(), pending()).await;
     assert_eq!(played.unhealed, []);
     played.receipts.into_iter().next().unwrap()
 }
@@ -49,7 +50,7 @@ async fn a_removal_that_may_have_happened_is_completed_and_does_not_count() {
         "{}",
         receipt.reason
     );
-    let seen = stage.seen.lock().unwrap();
+    let seen = stage.seen.lock();
     assert!(seen.out.is_empty() && seen.down.is_empty(), "it votes again");
     let asked = |what: &str| seen.log.iter().filter(|line| line.ends_with(what)).count();
     assert_eq!(asked("remove n2"), 3, "once, and with each attempt to heal");
@@ -138,7 +139,7 @@ async fn a_removed_node_that_cannot_be_killed_counts_only_if_it_has_ended() {
     for has_ended in [true, false] {
         let stage = FakeEnvironment::new(3);
         stage.fail("kill", 1);
-        stage.seen.lock().unwrap().down.extend(has_ended.then_some(NodeId(2)));
+        stage.seen.lock().down.extend(has_ended.then_some(NodeId(2)));
         let receipt = one_with(&stage, "membership", Target::Leader, json!({})).await;
         assert_eq!(receipt.effective, has_ended, "{}", receipt.reason);
     }
@@ -158,7 +159,7 @@ async fn a_change_is_stuck_only_if_the_last_attempt_to_heal_timed_out() {
         ("replace", 3, Some(Cause::Other)),
     ] {
         stage.fail(verb, times);
-        let played = Nemesis::play(&schedule, &stage, pending()).await;
+        let played = Nemesis::play(&schedule, stage.environment(), pending()).await;
         assert_eq!(played.receipts[0].cause(), cause, "{played:?}");
     }
 }

@@ -61,12 +61,12 @@ async fn every_class_is_injected_and_leaves_nothing_behind() {
         for entry in drawn(*fault, 5, 1).1 {
             let environment = FakeProcesses::new(5, true);
             // A crash loop may try to kill a node before its restart is complete.
-            environment.stage.seen.lock().unwrap().refuses_second_kill = true;
+            environment.stage.seen.lock().refuses_second_kill = true;
             let alone = Schedule { entries: vec![Entry { same_as: None, ..entry }] };
-            let played = Nemesis::play(&alone, &environment, pending()).await;
+            let played = Nemesis::play(&alone, environment.environment(), pending()).await;
             assert_eq!(played.unhealed, [], "{alone:?}");
             was_injected |= played.receipts[0].in_effect.is_some();
-            let state = environment.stage.seen.lock().unwrap();
+            let state = environment.stage.seen.lock();
             assert!(state.down.is_empty() && state.out.is_empty(), "{alone:?}");
             assert!(
                 state.most_down == 0 || fault.class().takes_down,

@@ -1,7 +1,7 @@
 //! Tests the disk faults against a fake environment that records all calls.
 
 use crate::entries::{draw_entries, draw_rounds, plain_entry};
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{Budget, Entry, Nemesis, Receipt, Schedule, Settings, Target, registry};
 use serde_json::{Value, json};
 use std::future::pending;
@@ -22,7 +22,7 @@ fn entry(class: &str, target: Target) -> Entry {
 
 async fn play(stage: &FakeEnvironment, entry: Entry) -> Receipt {
     let schedule = Schedule { entries: vec![entry] };
-    let mut played = Nemesis::play(&schedule, stage, pending()).await;
+    let mut played = Nemesis::play(&schedule, stage.environment(), pending()).await;
     assert_eq!(played.unhealed, [], "{}", stage.log_text());
     played.receipts.remove(0)
 }
@@ -78,7 +78,7 @@ async fn each_class_does_what_it_says_and_undoes_it() {
 async fn what_came_to_nothing_does_not_count() {
     for class in CLASSES {
         let stage = FakeEnvironment::new(3);
-        stage.seen.lock().unwrap().idle_disks = true;
+        stage.seen.lock().idle_disks = true;
         let receipt = play(&stage, entry(class, Target::One)).await;
         assert!(!receipt.effective && receipt.healed.is_some(), "{class}: {}", receipt.reason);
     }
@@ -93,7 +93,7 @@ async fn a_disk_that_refuses_is_healed_all_the_same() {
         let receipt = play(&stage, entry(class, Target::One)).await;
         assert!(!receipt.effective && receipt.healed.is_some(), "{class}: {}", receipt.reason);
         assert!(receipt.reason.starts_with("could not be injected"), "{class}: {}", receipt.reason);
-        assert!(stage.seen.lock().unwrap().down.is_empty(), "{class}");
+        assert!(stage.seen.lock().down.is_empty(), "{class}");
     }
 }
 
@@ -189,7 +189,7 @@ async fn the_receipt_of_a_power_loss_names_what_the_network_cannot_do() {
 async fn a_power_loss_waits_for_its_crash_point_but_not_for_ever() {
     for (is_idle, wait_ms) in [(false, 0..100), (true, 900..1000)] {
         let stage = FakeEnvironment::new(1);
-        stage.seen.lock().unwrap().idle_disks = is_idle;
+        stage.seen.lock().idle_disks = is_idle;
         let how = json!({ "slow_ms": 400, "torn": "nothing", "after_rename_ms": 900 });
         let receipt = play(&stage, Entry { how, ..entry("power-loss", Target::One) }).await;
         assert!(asked(&stage)[2].starts_with("tell n1 HangAfterRename"), "{}", stage.log_text());

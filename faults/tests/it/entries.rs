@@ -1,6 +1,6 @@
 //! Builds entries by hand, and draws rounds of them.
 
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{Entry, MomentLog, Nemesis, Playback, Receipt, Round, Settings, Target, Trigger};
 use std::future::pending;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) fn cluster(settings: &Settings) -> FakeEnvironment {
     environment.moments = Some(MomentLog::default().into());
     environment.machines = Some(Default::default());
     environment.lead(1);
-    let seen = environment.seen.get_mut().unwrap();
+    let seen = environment.seen.get_mut();
     seen.budget = Some(settings.budget);
     seen.recovery = Duration::from_millis(200);
     seen.refuses_second_kill = true;
@@ -45,9 +45,15 @@ pub(crate) async fn play_run(
     playback: &Playback,
     environment: &FakeEnvironment,
 ) -> (Vec<Receipt>, Vec<Round>) {
-    let played =
-        Nemesis::play_rounds(settings, playback, environment, |_| pending(), pending()).await;
-    let log = environment.moments.as_ref().unwrap().lock().unwrap();
+    let played = Nemesis::play_rounds(
+        settings,
+        playback,
+        environment.environment(),
+        |_| pending(),
+        pending(),
+    )
+    .await;
+    let log = environment.moments.as_ref().unwrap().lock();
     (played.receipts, log.rounds.clone())
 }
 

@@ -1,6 +1,6 @@
 //! Tests that a fault stays within its kind of node.
 
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{Budget, Nemesis, NodeKind, Receipt, Schedule};
 use history::NodeId;
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ async fn play(environment: &FakeEnvironment, mut entry: Value, seed: u64) -> Rec
     entry["duration_ms"] = json!(100);
     entry["trigger"] = json!({ "at": { "ms": 0 } });
     let schedule = Schedule { entries: vec![serde_json::from_value(entry).unwrap()] };
-    Nemesis::play(&schedule, environment, pending()).await.receipts.remove(0)
+    Nemesis::play(&schedule, environment.environment(), pending()).await.receipts.remove(0)
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,7 +60,7 @@ async fn only_isolation_cuts_the_links_to_other_kinds() {
 #[tokio::test(start_paused = true)]
 async fn a_dead_node_uses_only_the_budget_of_its_own_kind() {
     let environment = cluster();
-    environment.seen.lock().unwrap().down.insert(NodeId(4));
+    environment.seen.lock().down.insert(NodeId(4));
 
     // A store is down already, so no further store may be lost.
     for (kind, count) in [("server", 1), ("store", 0)] {

@@ -6,8 +6,6 @@ mod admission;
 mod classes;
 mod disk_classes;
 mod entries;
-mod fake_environment;
-mod fake_machines;
 mod kinds;
 mod message;
 mod moments;

@@ -1,8 +1,8 @@
 //! Tests the class `message` against a fake environment.
 
 use crate::entries::draw_entries;
-use crate::fake_environment::FakeEnvironment;
 use faults::message::{MessageCounts, MessageRule};
+use faults::samples::FakeEnvironment;
 use faults::{Budget, Entry, Nemesis, Random, Receipt, Schedule, Settings, registry};
 use std::time::Duration;
 
@@ -25,9 +25,10 @@ fn written(how: &serde_json::Value) -> Entry {
 async fn played(counts: MessageCounts) -> (Receipt, String) {
     let stage = FakeEnvironment::new(3);
     stage.lead(2);
-    stage.seen.lock().unwrap().messages = counts;
+    stage.seen.lock().messages = counts;
     let entries = vec![written(&serde_json::json!({"drop_request": 0.25}))];
-    let mut played = Nemesis::play(&Schedule { entries }, &stage, std::future::pending()).await;
+    let mut played =
+        Nemesis::play(&Schedule { entries }, stage.environment(), std::future::pending()).await;
     assert_eq!(played.unhealed, []);
     (played.receipts.remove(0), stage.log_text())
 }

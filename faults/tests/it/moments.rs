@@ -1,10 +1,8 @@
 //! Tests faults that wait for a log line, and the strikes that a run chooses. `mounted_disk` tests the moments of disks.
 
 use crate::entries::{known_timers, play_run};
-use crate::fake_environment::FakeEnvironment;
-use faults::{
-    Budget, Environment, MomentLog, Nemesis, Playback, Receipt, Round, Schedule, Settings,
-};
+use faults::samples::FakeEnvironment;
+use faults::{Budget, MomentLog, Nemesis, Playback, Receipt, Round, Run, Schedule, Settings};
 use history::NodeId;
 use serde_json::json;
 use std::future::pending;
@@ -14,7 +12,7 @@ use std::time::Duration;
 fn cluster(lines: impl IntoIterator<Item = (u64, u16, &'static str)>) -> FakeEnvironment {
     let mut environment = FakeEnvironment::new(3);
     environment.moments = Some(MomentLog::default().into());
-    environment.seen.lock().unwrap().lines = lines.into_iter().collect();
+    environment.seen.lock().lines = lines.into_iter().collect();
     environment.lead(1);
     environment
 }
@@ -28,7 +26,7 @@ async fn kill_at(
     let entry = json!({ "id": 1, "seed": 1, "fault": "kill", "target": target, "duration_ms": 100, "trigger": { "at": { "ms": 100 } },
         "how": { "moment": { "any_of": any_of, "within_ms": 1000, "in_restart": in_restart } } });
     let schedule = Schedule { entries: vec![serde_json::from_value(entry).unwrap()] };
-    Nemesis::play(&schedule, environment, pending()).await.receipts.pop()
+    Nemesis::play(&schedule, environment.environment(), pending()).await.receipts.pop()
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,7 +70,7 @@ async fn a_restart_is_struck_only_if_its_moment_comes() {
             (true, kills == 2),
             "the fault is effective either way, and is a strike only if it killed again"
         );
-        assert!(environment.seen.lock().unwrap().down.is_empty());
+        assert!(environment.seen.lock().down.is_empty());
     }
 }
 
@@ -84,13 +82,13 @@ async fn run(seed: u64, rounds: Vec<Round>) -> MomentLog {
     let environment =
         cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(1900, "rare")));
     // A strike in a restart may try to kill a node that is not up yet.
-    environment.seen.lock().unwrap().refuses_second_kill = true;
+    environment.seen.lock().refuses_second_kill = true;
     let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(240), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
 
     let playback = Playback { rounds, strikes_moments: true, ..known_timers() };
     play_run(&settings, &playback, &environment).await;
-    environment.moments.unwrap().into_inner().unwrap()
+    environment.moments.unwrap().into_inner()
 }
 
 #[tokio::test(start_paused = true)]
@@ -118,7 +116,7 @@ async fn log_rare_states(environment: &FakeEnvironment) {
     let mut receipts = 0;
     loop {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        let mut seen = environment.seen.lock().unwrap();
+        let mut seen = environment.seen.lock();
         let mut lines = Vec::new();
         let soon = environment.now().0 / 1_000_000 + 60;
 
@@ -142,7 +140,7 @@ async fn log_rare_states(environment: &FakeEnvironment) {
 #[tokio::test(start_paused = true)]
 async fn a_long_run_strikes_in_maintenance_and_in_the_return_from_a_long_absence() {
     let environment = cluster([]);
-    environment.seen.lock().unwrap().refuses_second_kill = true;
+    environment.seen.lock().refuses_second_kill = true;
     let settings =
         Settings::new(&["kill", "partition", "snapshot"], 3, Duration::from_secs(1800), 1);
     let playback = Playback { strikes_moments: true, ..known_timers() };

@@ -1,7 +1,7 @@
 //! Tests that the nemesis plays a schedule as written, and always heals every fault.
 
 use crate::entries::draw_rounds;
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{
     Entry, Heal, Link, Nemesis, PartitionShape, PlayedSchedule, Receipt, Round, Schedule, Settings,
     Target, Trigger,
@@ -42,7 +42,7 @@ fn schedule_of(entries: impl IntoIterator<Item = Entry>) -> Schedule {
 }
 
 async fn play(stage: &FakeEnvironment, schedule: &Schedule) -> PlayedSchedule {
-    Nemesis::play(schedule, stage, pending()).await
+    Nemesis::play(schedule, stage.environment(), pending()).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -54,7 +54,7 @@ async fn a_quiet_period_heals_faults_and_leaves_out_those_that_become_due() {
     let (played, ()) = tokio::join!(play(&stage, &schedule), async {
         for (pause, is_quiet) in [(300, true), (1500, false)] {
             sleep(ms(pause)).await;
-            stage.seen.lock().unwrap().quiet.send_replace(is_quiet);
+            stage.quiet.send_replace(is_quiet);
         }
     });
 
@@ -111,7 +111,7 @@ async fn a_schedule_is_played_as_written() {
         .collect();
     assert_eq!(seen, [None, Some(1202), None], "only one waited for an event, and it came");
 
-    let seen = stage.seen.lock().unwrap();
+    let seen = stage.seen.lock();
     let cut = json!([["n1", "n2"], ["n2", "n1"], ["n2", "n3"], ["n3", "n2"]]);
     let start = json!({
         "id": 1, "phase": "start", "target": "leader", "nodes": ["n2"], "cut": cut,
@@ -225,8 +225,8 @@ fn one_of_each() -> Schedule {
 #[tokio::test(start_paused = true)]
 async fn a_stop_heals_at_once_and_injects_no_more() {
     let stage = FakeEnvironment::new(5);
-    let played = Nemesis::play(&one_of_each(), &stage, sleep(ms(1000))).await;
-    let seen = stage.seen.lock().unwrap();
+    let played = Nemesis::play(&one_of_each(), stage.environment(), sleep(ms(1000))).await;
+    let seen = stage.seen.lock();
     assert_eq!(played.receipts.len(), 3, "three faults had begun");
     assert!(played.receipts.iter().all(|receipt| receipt.healed.unwrap().0 < 1_050_000_000));
     assert!(seen.down.is_empty() && seen.plan.rules.is_empty());
@@ -243,7 +243,7 @@ async fn a_dropped_nemesis_releases_what_it_can() {
     let dropped = timeout(ms(1000), play(&stage, &one_of_each())).await;
     assert!(dropped.is_err(), "the schedule has not ended in time");
 
-    let seen = stage.seen.lock().unwrap();
+    let seen = stage.seen.lock();
     assert!(seen.plan.rules.is_empty(), "links are held");
     let killed = &seen.receipts.iter().find(|receipt| receipt.fault == "kill").unwrap().nodes;
     assert!(seen.down.iter().eq(killed), "only the killed node is down: {:?}", seen.down);
@@ -263,7 +263,7 @@ async fn a_heal_that_fails_is_tried_again() {
         assert_eq!(played.unhealed.is_empty(), healed, "{played:?}");
         assert_eq!(played.receipts[0].healed.is_some(), healed);
         assert_eq!(played.receipts[0].effective, healed);
-        assert_eq!(stage.seen.lock().unwrap().events.len(), 2, "an end in any case");
+        assert_eq!(stage.seen.lock().events.len(), 2, "an end in any case");
     }
 }
 
@@ -279,7 +279,7 @@ async fn one_node_that_cannot_be_healed_does_not_keep_the_others_down() {
         let nodes = &played.receipts[0].nodes;
         assert_eq!(nodes.len(), 2, "a minority of five has two nodes");
         assert_eq!(played.unhealed.len(), 1, "{fault}");
-        assert_eq!(stage.seen.lock().unwrap().down.len(), 1, "{fault}");
+        assert_eq!(stage.seen.lock().down.len(), 1, "{fault}");
     }
 }
 
@@ -314,7 +314,7 @@ async fn a_panic_of_the_recorder_does_not_keep_a_fault_in_effect() {
     });
 
     assert!(played.await.is_err_and(|error| error.is_panic()));
-    assert!(stage.seen.lock().unwrap().down.is_empty(), "paused still");
+    assert!(stage.seen.lock().down.is_empty(), "paused still");
 }
 
 #[tokio::test(start_paused = true)]
@@ -329,7 +329,7 @@ async fn what_failed_half_way_is_healed_and_counts_for_nothing() {
         assert!(receipt.in_effect.is_none() && !receipt.effective, "{receipt:?}");
         assert!(receipt.reason.starts_with("could not be injected"), "{}", receipt.reason);
         assert!(receipt.healed.is_some());
-        let seen = stage.seen.lock().unwrap();
+        let seen = stage.seen.lock();
         assert!(seen.down.is_empty() && seen.plan.rules.is_empty());
     }
 }
@@ -347,7 +347,7 @@ async fn every_drawn_round_can_be_played_within_its_budget() {
             stage.lead(3);
             let played = play(&stage, &schedule).await;
 
-            let seen = stage.seen.lock().unwrap();
+            let seen = stage.seen.lock();
             assert_eq!(played.receipts.len(), schedule.entries.len());
             assert!(
                 played.receipts.iter().all(|receipt| receipt.effective),
@@ -364,7 +364,7 @@ async fn every_drawn_round_can_be_played_within_its_budget() {
 async fn nodes_that_were_killed_together_are_restarted_together() {
     let environment = FakeEnvironment::new(3);
     let schedule = schedule_of([entry(1, "kill", at(0), 100, Target::All)]);
-    let played = Nemesis::play(&schedule, &environment, pending()).await;
+    let played = Nemesis::play(&schedule, environment.environment(), pending()).await;
     let Receipt { in_effect, healed, .. } = played.receipts[0];
     assert_eq!(
         Duration::from_nanos(healed.unwrap().0 - in_effect.unwrap().0),

@@ -1,7 +1,7 @@
 //! Tests the classes that a system defines by commands: their scope, how they are drawn, and how they are played.
 
 use crate::entries::{self, known_timers, play_run};
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{Budget, Nemesis, OwnClass, OwnClasses, Receipt, Schedule, Settings, registry};
 use serde_json::json;
 use std::future::pending;
@@ -15,7 +15,7 @@ fn classes(loses_node: bool) -> OwnClasses {
 
 fn cluster() -> FakeEnvironment {
     let environment = FakeEnvironment::new(3);
-    environment.seen.lock().unwrap().budget = Some(Budget::majority(3));
+    environment.seen.lock().budget = Some(Budget::majority(3));
     environment
 }
 
@@ -27,7 +27,10 @@ async fn play(environment: &FakeEnvironment, faults: &[(u64, &str, &str)]) -> Ve
         serde_json::from_value(entry).unwrap()
     });
     let schedule = Schedule { entries: entries.collect() };
-    classes(false).scope(Nemesis::play(&schedule, environment, pending())).await.receipts
+    classes(false)
+        .scope(Nemesis::play(&schedule, environment.environment(), pending()))
+        .await
+        .receipts
 }
 
 /// Returns the calls on nodes, without their times.
@@ -105,7 +108,7 @@ async fn a_member_keeps_its_data_unless_it_was_removed() {
 #[tokio::test(start_paused = true)]
 async fn a_wiped_node_counts_as_lost_until_it_has_caught_up() {
     let environment = cluster();
-    environment.seen.lock().unwrap().catching_up = Duration::from_secs(9);
+    environment.seen.lock().catching_up = Duration::from_secs(9);
     let faults = [
         (0, "pause", "n1"),
         // Skipped: n1 is paused.
@@ -144,7 +147,7 @@ async fn a_repeating_fault_rests_while_its_node_is_down() {
     ]);
     let schedule = Schedule { entries: serde_json::from_value(entries).unwrap() };
     let environment = cluster();
-    classes(false).scope(Nemesis::play(&schedule, &environment, pending())).await;
+    classes(false).scope(Nemesis::play(&schedule, environment.environment(), pending())).await;
     let calls = calls(&environment);
     assert!(calls.starts_with("inject, evidence, kill, restart, heal, inject"), "{calls}");
 }
@@ -157,7 +160,8 @@ async fn a_repeating_fault_heals_between_its_turns_and_outlives_a_failed_one() {
     let environment = cluster();
     environment.fail("evidence", 1);
 
-    let played = classes(false).scope(Nemesis::play(&schedule, &environment, pending())).await;
+    let played =
+        classes(false).scope(Nemesis::play(&schedule, environment.environment(), pending())).await;
     assert_eq!(calls(&environment), ["inject, evidence, heal"; 3].join(", "));
     assert!(played.receipts[0].effective, "{}", played.receipts[0].reason);
 

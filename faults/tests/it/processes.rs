@@ -2,20 +2,18 @@
 //! when a fault counts as effective.
 
 use crate::entries::{draw_entries, draw_rounds, plain_entry};
-use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
-use faults::disk::Disks;
+use faults::samples::FakeEnvironment;
 use faults::{
     Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
-    EnvironmentError, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
-    PlayedSchedule, ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target,
-    registry,
+    EnvironmentError, Nemesis, ObservedProcess, ObservedShutdown, PlayedSchedule, ProcessUsage,
+    Processes, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, registry,
 };
-use history::{Nanos, NodeId};
+use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -55,13 +53,26 @@ impl FakeProcesses {
         }
     }
 
+    pub(crate) fn environment(&self) -> Environment<'_> {
+        Environment {
+            processes: self,
+            max_clock_skew: self.max_clock_skew,
+            backups: Some(self),
+            shards: Some(&self.shards),
+            upgrades: Some(self),
+            clocks: Some(self),
+            processors: Some(self),
+            ..self.stage.environment()
+        }
+    }
+
     fn note(&self, deed: String) {
         let time = self.start.elapsed().as_millis();
-        self.deeds.lock().unwrap().push(format!("{time} {deed}"));
+        self.deeds.lock().push(format!("{time} {deed}"));
     }
 
     fn deeds(&self) -> String {
-        self.deeds.lock().unwrap().join("\n")
+        self.deeds.lock().join("\n")
     }
 }
 
@@ -71,25 +82,15 @@ impl Backups for FakeProcesses {
     }
 }
 
-impl Environment for FakeProcesses {
+impl Processes for FakeProcesses {
     fn nodes(&self) -> Vec<NodeId> {
         self.stage.nodes()
     }
-    fn leader(&self) -> Option<NodeId> {
-        self.stage.leader()
-    }
-    fn leader_changes(&self) -> u64 {
-        self.stage.leader_changes()
-    }
-    fn now(&self) -> Nanos {
-        self.stage.now()
-    }
-    fn network(&self) -> &dyn Network {
-        &self.stage
-    }
+
     fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.stage.kill(node)
     }
+
     fn shut_down(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedShutdown, EnvironmentError>> {
         Box::pin(async move {
             self.note(format!("stop {node}"));
@@ -98,6 +99,7 @@ impl Environment for FakeProcesses {
             Ok(ObservedShutdown { process, was_ready, was_killed: !was_ready })
         })
     }
+
     fn restart(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         Box::pin(async move {
             let sighting = self.stage.restart(node).await?;
@@ -105,52 +107,22 @@ impl Environment for FakeProcesses {
                 return Ok(sighting);
             }
             sleep(self.recovery).await;
-            let died = self.stage.seen.lock().unwrap().down.contains(&node);
+            let died = self.stage.seen.lock().down.contains(&node);
             let error = || EnvironmentError("it exited before it was ready".to_owned());
             (!died).then_some(sighting).ok_or_else(error)
         })
     }
+
     fn pause(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.stage.pause(node)
     }
+
     fn resume(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.stage.resume(node)
     }
-    fn administration(&self) -> Option<&dyn Administration> {
-        self.stage.administration()
-    }
-    fn backups(&self) -> Option<&dyn Backups> {
-        Some(self)
-    }
-    fn shards(&self) -> Option<&dyn faults::Shards> {
-        Some(&self.shards)
-    }
-    fn upgrades(&self) -> Option<&dyn faults::Upgrades> {
-        Some(self)
-    }
-    fn disks(&self) -> Option<&dyn Disks> {
-        self.stage.disks()
-    }
-    fn messages(&self) -> Option<&dyn Messages> {
-        self.stage.messages()
-    }
-    fn clocks(&self) -> Option<&dyn Clocks> {
-        Some(self)
-    }
-    fn max_clock_skew(&self) -> Option<Duration> {
-        self.max_clock_skew
-    }
-    fn processors(&self) -> Option<&dyn Processors> {
-        Some(self)
-    }
-    fn record(&self, fault: &str, value: Value) {
-        self.stage.record(fault, value);
-    }
-    fn receipt(&self, receipt: &Receipt) {
-        self.stage.receipt(receipt);
-    }
+
     fn release(&self, paused: &[NodeId]) {
-        Environment::release(&self.stage, paused);
+        Processes::release(&self.stage, paused);
         self.note(format!("release {paused:?}"));
     }
 }
@@ -158,8 +130,8 @@ impl Environment for FakeProcesses {
 impl Clocks for FakeProcesses {
     fn set(&self, node: NodeId, skew: Skew) -> Result<(), EnvironmentError> {
         self.note(format!("{node} {:+} ms {:+} ppm", skew.step_ms, skew.rate_ppm));
-        self.skews.lock().unwrap().insert(node, skew);
-        let mut readings = self.readings.lock().unwrap();
+        self.skews.lock().insert(node, skew);
+        let mut readings = self.readings.lock();
         let reading = readings.entry(node).or_default();
         // Each node reads its clocks ten times under each skew.
         if self.obedient && skew != Skew::default() {
@@ -171,7 +143,7 @@ impl Clocks for FakeProcesses {
     }
 
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
-        Ok(self.readings.lock().unwrap().get(&node).copied().unwrap_or_default())
+        Ok(self.readings.lock().get(&node).copied().unwrap_or_default())
     }
 }
 
@@ -182,7 +154,7 @@ impl Processors for FakeProcesses {
         ration: Option<CpuShare>,
     ) -> BoxFuture<'_, Result<(), EnvironmentError>> {
         Box::pin(async move {
-            let mut rations = self.rations.lock().unwrap();
+            let mut rations = self.rations.lock();
             match ration {
                 Some(CpuShare { run_ms, stop_ms }) => {
                     self.note(format!("{node} runs {run_ms} ms, stops {stop_ms} ms"));
@@ -200,7 +172,7 @@ impl Processors for FakeProcesses {
     fn look(&self, node: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>> {
         Box::pin(async move {
             let now = u64::try_from(self.start.elapsed().as_millis()).unwrap();
-            let rations = self.rations.lock().unwrap();
+            let rations = self.rations.lock();
             let stopped = |ration: &CpuShare| now % 100 >= ration.run_ms;
             let stopped = self.obedient && rations.get(&node).is_some_and(stopped);
             Ok(ProcessUsage { pid: 7, cpu_ms: now, stopped })
@@ -214,7 +186,7 @@ fn entry(fault: &str, target: Target, milliseconds: u64, how: Value) -> Entry {
 
 async fn play(hands: &FakeProcesses, entry: Entry) -> Receipt {
     let schedule = Schedule { entries: vec![entry] };
-    let mut played = Nemesis::play(&schedule, hands, pending()).await;
+    let mut played = Nemesis::play(&schedule, hands.environment(), pending()).await;
     assert_eq!(played.unhealed, []);
     played.receipts.pop().unwrap()
 }
@@ -242,7 +214,7 @@ async fn a_rolling_restart_has_one_node_down_at_a_time() {
     let hands = FakeProcesses::new(3, true);
     let receipt = play(&hands, entry("crash", Target::All, 600, json!({"kind": "rolling"}))).await;
     assert!(receipt.effective, "{receipt:?}");
-    let seen = hands.stage.seen.lock().unwrap();
+    let seen = hands.stage.seen.lock();
     assert_eq!(seen.most_down, 1);
     let deeds = |verb: &str| seen.log.iter().filter(|line| line.contains(verb)).count();
     assert_eq!((deeds("kill n"), deeds("restart n")), (3, 6), "each, and all looked at again");
@@ -254,7 +226,8 @@ async fn a_rolling_restart_that_is_stopped_brings_its_node_back_and_counts_for_n
     let crash = entry("crash", Target::All, 5000, json!({"kind": "rolling"}));
     let schedule = Schedule { entries: vec![crash] };
     let stop = sleep(Duration::from_millis(1300));
-    let PlayedSchedule { receipts, unhealed } = Nemesis::play(&schedule, &hands, stop).await;
+    let PlayedSchedule { receipts, unhealed } =
+        Nemesis::play(&schedule, hands.environment(), stop).await;
     assert_eq!(unhealed, []);
     assert!(!receipts[0].effective);
     assert!(
@@ -265,7 +238,7 @@ async fn a_rolling_restart_that_is_stopped_brings_its_node_back_and_counts_for_n
         receipts[0].healed.unwrap().as_seconds() < 1.4,
         "the fault is healed right after the stop at 1.3 s"
     );
-    assert!(hands.stage.seen.lock().unwrap().down.is_empty());
+    assert!(hands.stage.seen.lock().down.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -281,7 +254,7 @@ async fn a_loop_kills_again_what_has_just_been_started() {
     let receipt = play(&hands, entry("crash", Target::Leader, 1200, how)).await;
     assert!(receipt.effective, "{receipt:?}");
 
-    let seen = hands.stage.seen.lock().unwrap();
+    let seen = hands.stage.seen.lock();
     let kills = seen.log.iter().filter(|line| line.contains("kill n2")).count();
     assert_eq!(kills, 4);
     let killed = receipt.evidence["killed"].as_array().unwrap();
@@ -296,7 +269,7 @@ async fn an_orderly_stop_may_come_again_in_the_start_and_says_how_it_ended() {
         FakeProcesses { recovery: Duration::from_millis(30), ..FakeProcesses::new(3, true) };
     let how = json!({"orderly": true, "again_ms": 10});
     let receipt = play(&hands, entry("kill", Target::Leader, 500, how)).await;
-    assert!(receipt.effective && hands.stage.seen.lock().unwrap().down.is_empty());
+    assert!(receipt.effective && hands.stage.seen.lock().down.is_empty());
     assert_eq!(
         receipt.reason,
         "n2 was told to stop, and ended; n2 was told to stop during its start, but ended only by SIGKILL"
@@ -309,7 +282,8 @@ async fn a_crash_after_which_a_node_does_not_come_back_is_not_healed() {
     let hands = FakeProcesses::new(3, true);
     hands.stage.fail("restart", 100);
     let crash = entry("crash", Target::Leader, 300, json!({"kind": "together"}));
-    let played = Nemesis::play(&Schedule { entries: vec![crash] }, &hands, pending()).await;
+    let played =
+        Nemesis::play(&Schedule { entries: vec![crash] }, hands.environment(), pending()).await;
     assert_eq!(played.unhealed.len(), 1);
     assert!(!played.receipts[0].effective);
 }
@@ -324,7 +298,7 @@ async fn a_starved_node_is_watched_and_then_runs() {
         let deeds = hands.deeds();
         assert!(deeds.starts_with("100 n2 runs 20 ms, stops 80 ms"), "{deeds}");
         assert!(deeds.ends_with("n2 runs"), "{deeds}");
-        assert!(hands.rations.lock().unwrap().is_empty());
+        assert!(hands.rations.lock().is_empty());
     }
 }
 
@@ -336,7 +310,7 @@ async fn a_clock_counts_only_if_its_node_was_told_another_time() {
             let hands = FakeProcesses::new(3, obedient);
             let receipt = play(&hands, entry("clock", Target::Leader, 1000, how.clone())).await;
             assert_eq!(receipt.effective, obedient, "{receipt:?}");
-            let healed = hands.skews.lock().unwrap().get(&NodeId(2)).copied();
+            let healed = hands.skews.lock().get(&NodeId(2)).copied();
             assert_eq!(healed, Some(Skew::default()), "{how}");
         }
     }
@@ -381,7 +355,7 @@ async fn what_is_in_effect_is_released_when_the_nemesis_is_dropped() {
     let hands = FakeProcesses::new(3, true);
     let starve = entry("starve", Target::Leader, 5000, json!({"run_percent": 20}));
     let schedule = Schedule { entries: vec![starve] };
-    let playing = Nemesis::play(&schedule, &hands, pending());
+    let playing = Nemesis::play(&schedule, hands.environment(), pending());
     assert!(tokio::time::timeout(Duration::from_secs(1), playing).await.is_err());
     assert!(hands.deeds().ends_with("release [NodeId(2)]"), "{}", hands.deeds());
 }

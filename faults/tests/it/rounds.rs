@@ -1,7 +1,7 @@
 //! Tests how rounds are drawn, and that each one waits until the cluster has recovered.
 
 use crate::entries::{cluster, draw_rounds, known_timers, play_run};
-use crate::fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{
     BoxFuture, Budget, Entry, Nemesis, NodeKind, Playback, Receipt, Round, Settings, Target,
     Trigger, registry,
@@ -28,9 +28,15 @@ fn written(class: &str) -> Round {
 async fn play(rounds: Vec<Round>, environment: &FakeEnvironment) -> Vec<Receipt> {
     let playback = Playback { rounds, ..known_timers() };
     let settings = Settings::new(&[], 3, WORK, 0);
-    Nemesis::play_rounds(&settings, &playback, environment, |_| pending(), sleep(WORK))
-        .await
-        .receipts
+    Nemesis::play_rounds(
+        &settings,
+        &playback,
+        environment.environment(),
+        |_| pending(),
+        sleep(WORK),
+    )
+    .await
+    .receipts
 }
 
 async fn rounds_of(settings: &Settings, playback: &Playback) -> Vec<Round> {
@@ -44,7 +50,7 @@ fn entries(rounds: &[Round]) -> impl Iterator<Item = &Entry> {
 #[tokio::test(start_paused = true)]
 async fn a_round_waits_until_the_cluster_has_recovered() {
     let environment = FakeEnvironment::new(3);
-    environment.seen.lock().unwrap().recovery = Duration::from_secs(8);
+    environment.seen.lock().recovery = Duration::from_secs(8);
     let receipts = play(vec![written("kill"), written("pause")], &environment).await;
     let text = |receipt: &Receipt| {
         format!("{} {} {:.0}", receipt.id, receipt.fault, receipt.injected.as_seconds())
@@ -98,7 +104,7 @@ async fn every_recipe_can_be_played() {
     for (seed, has_shards) in (0..8).zip([false, false, false, true].into_iter().cycle()) {
         let settings = Settings::new(&classes, 5, WORK * 20, seed);
         let environment = cluster(&settings);
-        environment.seen.lock().unwrap().reads_raft = seed == 0;
+        environment.seen.lock().reads_raft = seed == 0;
         let election = Some(Duration::from_millis(100));
         let playback = Playback { election, has_shards, has_leases: true, ..Playback::default() };
         played.extend(
@@ -228,7 +234,7 @@ async fn a_row_is_played_only_if_the_system_has_what_it_needs() {
         ("leases", |playback, _| playback.has_leases = true, |round| round.name == "long-silence"),
         (
             "Raft",
-            |_, cluster| cluster.seen.lock().unwrap().reads_raft = true,
+            |_, cluster| cluster.seen.lock().reads_raft = true,
             |round| round.name == "rivals",
         ),
         (
@@ -300,7 +306,7 @@ async fn play_paced(
     let settings = Settings { budget, ..settings };
     let environment = FakeEnvironment::new(3);
     let failovers = AtomicU16::new(0);
-    environment.seen.lock().unwrap().recovery = Duration::from_millis(500);
+    environment.seen.lock().recovery = Duration::from_millis(500);
 
     let await_takeover = |node: NodeId| -> BoxFuture<'_, Option<Duration>> {
         let failovers = &failovers;
@@ -321,7 +327,8 @@ async fn play_paced(
     let end = sleep(settings.work);
     let playback = Playback { failover: stated, ..Playback::default() };
     let played =
-        Nemesis::play_rounds(&settings, &playback, &environment, await_takeover, end).await;
+        Nemesis::play_rounds(&settings, &playback, environment.environment(), await_takeover, end)
+            .await;
     (played.receipts, failovers.load(Relaxed))
 }
 

@@ -3,9 +3,9 @@
 use crate::processes::FakeProcesses;
 use faults::{BoxFuture, EnvironmentError, Nemesis, PlayedSchedule, Shard, ShardMap, Shards};
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::future::pending;
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,14 +24,14 @@ fn founding(end: &str) -> Shard {
 impl FakeShards {
     fn start(&self, key: &str, nodes: &[NodeId]) -> BoxFuture<'_, Result<u64, EnvironmentError>> {
         let target = Shard::new(2, key, "", nodes.to_vec());
-        *self.handover.lock().unwrap() = Some((target, Instant::now() + self.handover_time));
+        *self.handover.lock() = Some((target, Instant::now() + self.handover_time));
         Box::pin(async { Ok(2) })
     }
 }
 
 impl Shards for FakeShards {
     fn map(&self) -> ShardMap {
-        match self.handover.lock().unwrap().clone() {
+        match self.handover.lock().clone() {
             Some((target, end)) if end <= Instant::now() => {
                 let rest = (!target.start.is_empty()).then(|| founding(&target.start));
                 ShardMap::new(3, rest.into_iter().chain([target]).collect(), None)
@@ -76,7 +76,7 @@ async fn play(class: &str, target: &str, how: Value, handover_seconds: u64) -> P
     let entry = json!({"id": 1, "fault": class, "trigger": {"at": {"ms": 0}}, "duration_ms": 100,
         "target": target, "how": how, "seed": 1});
     let schedule = serde_json::from_value(json!({"entries": [entry]})).unwrap();
-    Nemesis::play(&schedule, &environment, pending()).await
+    Nemesis::play(&schedule, environment.environment(), pending()).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,14 +2,14 @@
 
 use crate::processes::FakeProcesses;
 use faults::{
-    BoxFuture, Entry, Environment, EnvironmentError, Nemesis, ObservedProcess, ObservedVersion,
-    Playback, Receipt, Schedule, Settings, Upgrades,
+    BoxFuture, Entry, EnvironmentError, Nemesis, ObservedProcess, ObservedVersion, Playback,
+    Processes, Receipt, Schedule, Settings, Upgrades,
 };
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::sync::Mutex;
 use std::time::Duration;
 
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(crate) struct FakeVariants {
 
 impl Upgrades for FakeProcesses {
     fn is_upgraded(&self, node: NodeId) -> bool {
-        self.variants.is_upgraded.lock().unwrap().get(&node) == Some(&true)
+        self.variants.is_upgraded.lock().get(&node) == Some(&true)
     }
 
     fn changes_version(&self, _: NodeId) -> bool {
@@ -33,7 +33,7 @@ impl Upgrades for FakeProcesses {
         node: NodeId,
         is_upgraded: bool,
     ) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
-        self.variants.is_upgraded.lock().unwrap().insert(node, is_upgraded);
+        self.variants.is_upgraded.lock().insert(node, is_upgraded);
         self.kill(node)
     }
 
@@ -51,7 +51,7 @@ fn step(id: u64, target: &str, back: bool) -> Entry {
 }
 
 async fn play(environment: &FakeProcesses, entries: Vec<Entry>) -> Vec<Receipt> {
-    Nemesis::play(&Schedule { entries }, environment, pending()).await.receipts
+    Nemesis::play(&Schedule { entries }, environment.environment(), pending()).await.receipts
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,9 +88,14 @@ async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
         let environment = FakeProcesses::new(3, true);
         let timed = [5, 10, 15].map(|id| step(id, "one", false)).into();
         let playback = Playback { timed, ..crate::entries::known_timers() };
-        let played =
-            Nemesis::play_rounds(&settings, &playback, &environment, |_| pending(), pending())
-                .await;
+        let played = Nemesis::play_rounds(
+            &settings,
+            &playback,
+            environment.environment(),
+            |_| pending(),
+            pending(),
+        )
+        .await;
 
         let (steps, others): (Vec<_>, Vec<_>) =
             played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");

@@ -56,7 +56,7 @@ pub mod supervisor;
 mod tests;
 pub mod traffic;
 
-pub use environment::{RealEnvironment, RunObserver};
+pub use environment::NodeControl;
 pub use error::DeployError;
 pub use launcher::{HostRecord, disk_server};
 pub use logs::{Panic, ProtocolReport};
@@ -73,7 +73,7 @@ pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 
 use history::NodeId;
-use launcher::{LaunchError, Launcher, NodeSignal};
+use launcher::{Hosts, LaunchError, Launcher, NodeSignal, Services};
 use mechanisms::netns::NamespaceHandle;
 use parking_lot::Mutex;
 use process_log::ProcessLog;
@@ -86,6 +86,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::{BugCount, KindProfile, NodeSpec, Probe, SharedSystem};
+use tokio::sync::watch;
 use traffic::Traffic;
 
 /// How long to wait for a process to exit after SIGKILL.
@@ -159,12 +160,34 @@ impl Deployment {
 
     /// Returns how much longer a call to a node may take than on one machine, including a new connection.
     pub fn travel_time(&self) -> Duration {
-        self.launcher().round_trip() * ROUND_TRIPS_PER_CALL
+        let hosts = self.launcher().abilities().hosts;
+        hosts.map_or(Duration::ZERO, Hosts::round_trip) * ROUND_TRIPS_PER_CALL
     }
 
     /// Returns the failure of the run, if a host has been lost.
     pub fn host_loss(&self) -> Option<Failure> {
-        self.launcher().loss().borrow().clone()
+        self.host_losses().borrow().clone()
+    }
+
+    /// Returns a receiver of the failure that ends the run when a host is lost.
+    pub fn host_losses(&self) -> watch::Receiver<Option<Failure>> {
+        self.launcher().abilities().hosts.map_or_else(|| watch::channel(None).1, Hosts::loss)
+    }
+
+    /// Describes the machines of the nodes, other than this one.
+    pub fn hosts(&self) -> Vec<HostRecord> {
+        self.launcher().abilities().hosts.map(Hosts::records).unwrap_or_default()
+    }
+
+    /// Returns the services of a compose file, if the nodes are its containers.
+    pub fn services(&self) -> Option<&dyn Services> {
+        self.launcher().abilities().services
+    }
+
+    /// Returns the processes of a node, if they see the files of this machine.
+    fn processes(&self, node: NodeId) -> Vec<i32> {
+        let inspection = self.launcher().abilities().inspection;
+        inspection.map(|inspection| inspection.processes(node)).unwrap_or_default()
     }
 
     /// Returns the addresses at which the user's programs reach the nodes, from the clients' host if there is one.
@@ -215,7 +238,7 @@ impl Deployment {
     pub fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
         let node = self.nodes().into_iter().find(|node| self.address(*node) == Some(address));
         let spec = node.and_then(|node| self.inner.spec(node).ok());
-        self.launcher().probe(&**self.tested_system(), spec.as_ref(), address)
+        self.launcher().abilities().commands.probe(&**self.tested_system(), spec.as_ref(), address)
     }
 
     /// Returns the nodes that are ready and not paused.
@@ -244,7 +267,7 @@ impl Deployment {
 
     /// Returns the [live](Self::live) nodes with their process IDs. Empty if the nodes run on other hosts.
     pub fn local_processes(&self) -> Vec<(NodeId, i32)> {
-        if !self.launcher().hosts().is_empty() {
+        if !self.hosts().is_empty() {
             return Vec::new();
         }
         let mut running = self.inner.process_log.lock().running();
@@ -280,7 +303,10 @@ impl Deployment {
     /// possible.
     pub fn audit(&self) -> Result<usize, DeployError> {
         let running = || self.inner.process_log.lock().running().into_iter().collect();
-        let sockets = self.launcher().audit(&running, self.traffic().namespaces());
+        let Some(inspection) = self.launcher().abilities().inspection else {
+            return Err(DeployError::Unaudited("the launcher cannot see their sockets".to_owned()));
+        };
+        let sockets = inspection.audit(&running, self.traffic().namespaces());
         tracing::debug!(?sockets, "audited the sockets of the nodes");
         sockets
     }

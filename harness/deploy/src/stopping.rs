@@ -80,7 +80,13 @@ impl Deployment {
         let deadline = Instant::now() + limit;
         if let Some(address) = address {
             let system = &**self.tested_system();
-            self.launcher().prepare_shutdown(system, &spec, address, process.pid, limit / 2);
+            self.launcher().abilities().commands.prepare_shutdown(
+                system,
+                &spec,
+                address,
+                process.pid,
+                limit / 2,
+            );
         }
 
         // A signal fails if the node has just ended.
@@ -122,7 +128,13 @@ impl Deployment {
                 // has just exited.
                 let _ = self.inner.signal(node, NodeSignal::Continue);
                 scope.spawn(move || {
-                    self.launcher().prepare_stop(system, &spec, probe_address, pid, limit)
+                    self.launcher().abilities().commands.prepare_stop(
+                        system,
+                        &spec,
+                        probe_address,
+                        pid,
+                        limit,
+                    )
                 });
             }
         });
@@ -160,7 +172,7 @@ impl Inner {
             self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
 
-        if let Some(commands) = self.launcher.fault_commands() {
+        if let Some(commands) = self.launcher.abilities().commands.fault_commands() {
             commands.end(None);
         }
         self.launcher.close()?;

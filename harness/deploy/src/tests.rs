@@ -1,12 +1,15 @@
 //! Tests the deployment with a launcher that starts no processes and has no optional ability.
 
 use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
-use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, Settings};
-use super::{RealEnvironment, RunObserver, traffic};
+use super::{
+    DeployError, Deployment, NodeControl, NodePaths, NodeProcess, PanicSearch, Settings, traffic,
+};
 use faults::disk::DiskCommand;
-use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
-use history::{Nanos, NodeId};
+use faults::samples::FakeEnvironment;
+use faults::{CpuShare, ProcessState, ProcessUsage};
+use history::{Header, Nanos, NodeId};
 use parking_lot::Mutex;
+use recording::recorder::{Journal, Recorder};
 use records::ExitCause;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -134,26 +137,6 @@ impl System for FakeSystem {
     }
 }
 
-struct NoObserver;
-
-impl RunObserver for NoObserver {
-    fn now(&self) -> Nanos {
-        Nanos(0)
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        None
-    }
-
-    fn leader_changes(&self) -> u64 {
-        0
-    }
-
-    fn record(&self, _: &str, _: serde_json::Value) {}
-
-    fn receipt(&self, _: &Receipt) {}
-}
-
 /// Starts two nodes, with their logs in `folder`.
 fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployError> {
     let logs = BTreeMap::from([N1, N2].map(|node| (node, folder.join(node.to_string()))));
@@ -227,12 +210,17 @@ fn abilities_that_the_launcher_lacks_are_not_offered_to_faults() {
     assert!(matches!(deployment.audit(), Err(DeployError::Unaudited(_))));
     assert!(matches!(deployment.request_disk(N1, DiskCommand::Look), Err(DeployError::Disk(_))));
 
-    let environment = RealEnvironment::new(deployment.clone(), NoObserver);
-    assert!(environment.disks().is_none() && environment.clocks().is_none());
+    let file = || tempfile::tempfile().unwrap();
+    let recorder = Arc::new(Recorder::start(file(), &Header::new("kv")).unwrap());
+    let journal = Arc::new(Journal::start(recorder, file()).unwrap());
+    let run = Arc::new(FakeEnvironment::new(2));
+    let control = NodeControl::new(deployment.clone(), run.clone(), journal);
+    let environment = control.environment(&*run);
+    assert!(environment.disks.is_none() && environment.clocks.is_none());
 
     deployment.pause(N1).unwrap();
     assert_eq!(deployment.live(), [N2]);
-    Environment::release(&environment, &[N1]);
+    environment.processes.release(&[N1]);
     assert_eq!(deployment.live(), [N1, N2]);
 }
 

@@ -295,7 +295,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         started = start::start(setup) => started.map_err(mask).inspect_err(|e| write_error(folder, e))?,
     };
 
-    let host_loss = signals::first_failure(run.deployment.launcher().loss());
+    let host_loss = signals::first_failure(run.deployment.host_losses());
     let ended = tokio::select! {
         biased;
         loss = host_loss => Err(loss),

@@ -7,7 +7,8 @@
 //! `exact`, `store` and `scaffold` declare their own flags. The module is not part of `commands`, because `batch` parses
 //! the command lines of its runs too.
 
-#[cfg(all(test, feature = "reference"))]
+#[cfg(test)]
+#[cfg(feature = "reference")]
 mod advice_tests;
 mod batch;
 mod groups;

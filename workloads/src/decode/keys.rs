@@ -10,9 +10,9 @@ use checker::{
     linearizable_keys,
 };
 use history::{History, Operation, Order, Outcome};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, PoisonError};
 
 /// The weight of an unknown outcome, relative to a normal operation, when estimating how hard a key
 /// is to check.
@@ -86,11 +86,11 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
             linearizable_keys(parts, &load, &options)
         };
 
-        if let Some(error) = problems.refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(error) = problems.refused.into_inner() {
             return Err(error);
         }
 
-        let wrong = problems.wrong.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let wrong = problems.wrong.into_inner();
         if !wrong.is_empty() {
             judgement.include(wrong.into_values().collect());
         }
@@ -149,14 +149,14 @@ struct ConversionProblems {
 
 impl ConversionProblems {
     fn refuse(&self, error: DecodeError) {
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.refused.lock();
         if refused.as_ref().is_none_or(|known| error.place() < known.place()) {
             *refused = Some(error);
         }
     }
 
     fn add_wrong(&self, violation: Violation) {
-        let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wrong = self.wrong.lock();
         wrong.insert(violation.key.clone(), violation);
     }
 }

@@ -6,10 +6,11 @@
 
 use super::program::{Outcomes, Program, clipped};
 use checker::{CheckResult, Halt, Verdict};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How many operations before and after a missing step are asked with it.
@@ -178,7 +179,7 @@ impl Evaluator {
     }
 
     fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tables.lock()
     }
 
     /// Runs `work`, and asks no further step once `stop` returns true. The search polls `stop` only after many steps,

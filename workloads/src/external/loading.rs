@@ -2,11 +2,11 @@
 
 use super::ExternalModel;
 use super::process::{Bind, ModelOutput, ModelProcess};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 impl ExternalModel {
     /// Returns the model at `path`. A workload lives as long as this process, so each model is started only once.
@@ -20,7 +20,7 @@ impl ExternalModel {
     ) -> Result<&'static Self, String> {
         static MODELS: Mutex<BTreeMap<PathBuf, &'static ExternalModel>> =
             Mutex::new(BTreeMap::new());
-        let mut models = MODELS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut models = MODELS.lock();
         if let Some(model) = models.get(path) {
             return Ok(model);
         }

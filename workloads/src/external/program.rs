@@ -6,8 +6,8 @@
 //! ```
 
 use history::{parse_value, value_text};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The maximum length of a quoted line, in characters.
 pub(super) const QUOTE_LIMIT: usize = 200;
@@ -27,7 +27,7 @@ impl Program {
     }
 
     fn lock(&self) -> MutexGuard<'_, Result<Ask, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn failure(&self) -> Option<String> {

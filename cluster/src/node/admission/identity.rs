@@ -24,10 +24,11 @@
 //! identity = "RAFTNODE" format:u32 count:u32 own:u64 (id:u64 identity:u64)* crc:u32      see `record`
 //! ```
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::record::RecordFile;
 use crate::log::warning;
@@ -158,13 +159,13 @@ impl KnownMembers {
 
 impl Inner {
     fn known(&self) -> MutexGuard<'_, KnownMembers> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Persists the first identity of a member. Returns whether to accept its message, which is
     /// false only if another identity was stored meanwhile.
     fn remember(&self, id: NodeId, identity: u64) -> bool {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         let mut identities = {
             let known = self.known();
             if let Some(answer) = known.accepts(id, identity) {
@@ -193,7 +194,7 @@ impl Inner {
     }
 
     fn adopt(&self, theirs: BTreeMap<NodeId, u64>) {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         {
             let mut known = self.known();
             let KnownMembers { members, identities } = &mut *known;
@@ -204,7 +205,7 @@ impl Inner {
 
     /// Writes the known identities to the file.
     fn save_known(&self) {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         self.write_known();
     }
 

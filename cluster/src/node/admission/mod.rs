@@ -22,8 +22,9 @@ pub(super) mod greeting;
 pub(super) mod identity;
 mod record;
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -106,7 +107,7 @@ impl Admission {
 
     /// Records the node's role and term, for later greetings.
     pub(crate) fn set_role(&self, role: Role, term: Term) {
-        *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner) = match role {
+        *self.inner.stage.lock() = match role {
             _ if term == 0 => Stage::Blank,
             Role::Leader => Stage::Leading,
             Role::Follower | Role::PreCandidate | Role::Candidate => Stage::Active,
@@ -118,7 +119,7 @@ impl Admission {
         let Inner { id, cluster, .. } = *self.inner;
         let mut identities = self.identities().of_members();
         identities.insert(id, self.identities().own());
-        let stage = *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner);
+        let stage = *self.inner.stage.lock();
         let founders = self.founders().cloned();
         let has_shards = Some(self.inner.has_shards);
         Greeting { cluster, from: id, to, founders, identities, stage, has_shards }
@@ -203,7 +204,7 @@ impl Admission {
     }
 
     fn warn_once(&self, message: &str) {
-        let mut logged = self.inner.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.inner.logged.lock();
         if logged.len() >= LOGGED_MAX {
             logged.clear();
         }

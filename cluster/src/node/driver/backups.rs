@@ -4,8 +4,9 @@
 //! into a bounded [`Feed`] in the iteration that applies them, before a snapshot can discard them.
 //! The log is never kept for a backup: a backup that falls behind both its feed and the log ends.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
@@ -119,7 +120,7 @@ impl Feed {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

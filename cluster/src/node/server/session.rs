@@ -18,11 +18,12 @@
 //! Concurrent calls on a stream have no defined order: two writes to the same key can be applied in
 //! either order, like two concurrent unary calls.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use tokio::sync::OwnedSemaphorePermit;
@@ -110,7 +111,7 @@ impl OutboxState {
 
 impl Outbox {
     fn state(&self) -> MutexGuard<'_, OutboxState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Records the metrics of a call, and queues its answer for the transport.

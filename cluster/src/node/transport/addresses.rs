@@ -7,9 +7,10 @@
 //! A lagging node needs the reported address to answer a leader that is not in its configuration
 //! yet. Otherwise it would never learn of that leader. An address does not make a node a member.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::raft::{Configuration, NodeId};
 
@@ -39,7 +40,7 @@ impl AddressBook {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Returns the address of a node, if known.

@@ -14,10 +14,11 @@
 pub(super) mod addresses;
 mod frames;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -29,12 +30,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request as Call, Status};
 
 use crate::log::{info, warning};
-use crate::node::Addresses;
 use crate::node::admission::Admission;
 use crate::node::config::Config;
 use crate::node::notices::NoticeKind;
 use crate::node::tap::{self, Step};
-use crate::node::wire;
+use crate::node::{Addresses, wire};
 use crate::proto::Envelope;
 use crate::proto::peer_client::PeerClient;
 use crate::raft::{Body, Configuration, Message, NodeId};
@@ -337,7 +337,7 @@ impl<M: Streamed> Queue<M> {
     }
 
     fn waiting(&self) -> MutexGuard<'_, QueueState<M>> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Adds a message, and drops the oldest ones while the queue exceeds its limits.

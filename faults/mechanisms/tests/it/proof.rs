@@ -1,27 +1,28 @@
 //! Tests that partitions through the real proxy prove their effect, or report that they had none.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, node};
+use crate::lab::{ConnectionEnds, ProxyFixture};
 use crate::simulated_time::simulate_time;
+use faults::samples::FakeEnvironment;
 use faults::{
-    BoxFuture, Entry, Environment, EnvironmentError, Heal, Nemesis, Network, ObservedProcess,
-    PartitionShape, Receipt, Schedule, Target, Trigger,
+    Entry, Environment, Heal, Nemesis, PartitionShape, Receipt, Schedule, Target, Trigger,
 };
-use history::{Nanos, NodeId};
 use serde_json::Value;
 use std::future::pending;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tokio::time::Instant;
 
-/// An environment with a real proxy and nothing else.
+/// An environment whose network is a real proxy.
 pub(crate) struct ProxyEnvironment {
     pub(crate) lab: ProxyFixture,
-    start: Instant,
+    fake: FakeEnvironment,
 }
 
 impl ProxyEnvironment {
     pub(crate) async fn new(nodes: u16) -> Self {
-        Self { lab: ProxyFixture::new(nodes).await, start: Instant::now() }
+        let lab = ProxyFixture::new(nodes).await;
+        let fake = FakeEnvironment::new(nodes);
+        fake.lead(1);
+        Self { lab, fake }
     }
 
     /// Plays one entry from 20 ms to 320 ms against the leader, which is n1.
@@ -40,48 +41,10 @@ impl ProxyEnvironment {
             seed: 1,
         };
         let schedule = Schedule { entries: vec![entry] };
-        let mut played = Nemesis::play(&schedule, self, pending()).await;
+        let environment = Environment { network: &self.lab.proxies, ..self.fake.environment() };
+        let mut played = Nemesis::play(&schedule, environment, pending()).await;
         assert_eq!(played.unhealed, []);
         played.receipts.pop().unwrap()
-    }
-}
-
-fn none<'a>() -> BoxFuture<'a, Result<ObservedProcess, EnvironmentError>> {
-    Box::pin(async { Err(EnvironmentError("there are no processes here".to_owned())) })
-}
-
-impl Environment for ProxyEnvironment {
-    fn nodes(&self) -> Vec<NodeId> {
-        self.lab.nodes.clone()
-    }
-    fn leader(&self) -> Option<NodeId> {
-        Some(node(1))
-    }
-    fn leader_changes(&self) -> u64 {
-        0
-    }
-    fn now(&self) -> Nanos {
-        Nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap())
-    }
-    fn network(&self) -> &dyn Network {
-        &self.lab.proxies
-    }
-    fn kill(&self, _: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
-        none()
-    }
-    fn restart(&self, _: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
-        none()
-    }
-    fn pause(&self, _: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
-        none()
-    }
-    fn resume(&self, _: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
-        none()
-    }
-    fn record(&self, _: &str, _: Value) {}
-    fn receipt(&self, _: &Receipt) {}
-    fn release(&self, _: &[NodeId]) {
-        self.lab.proxies.release();
     }
 }
 

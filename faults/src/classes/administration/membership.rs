@@ -92,7 +92,7 @@ impl Fault for Membership {
             let mut gone = Vec::new();
             for &node in context.nodes {
                 // The kill may fail because the node has ended by itself when it learned of its removal.
-                let killed = context.environment.kill(node).await.ok();
+                let killed = context.environment.processes.kill(node).await.ok();
                 gone.extend(killed.or_else(|| administration.ended_process(node)));
             }
             seen["gone"] = json!(gone);

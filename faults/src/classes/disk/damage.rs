@@ -106,14 +106,14 @@ enum Damage {
 async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, EnvironmentError> {
     let mut hits = Vec::new();
     for &node in context.nodes {
-        context.environment.kill(node).await?;
+        context.environment.processes.kill(node).await?;
         let disks = disks(context)?;
         let seed = context.entry.seed ^ u64::from(node.0);
         let (name, place) = match damage {
             Damage::FlippedBit => ("flipped", json!(disks.flip(node, seed).await?)),
             Damage::Truncation => ("truncated", json!(disks.truncate(node, seed).await?)),
         };
-        let restarted = context.environment.restart(node).await;
+        let restarted = context.environment.processes.restart(node).await;
         if place.is_null() {
             // Nothing was damaged, so the node has no reason to refuse.
             restarted?;

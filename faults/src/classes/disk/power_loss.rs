@@ -91,7 +91,7 @@ impl SeenAtPowerLoss {
         context: &Context<'_>,
         step: PowerStep,
     ) -> Result<(), EnvironmentError> {
-        let network = context.environment.network();
+        let network = context.environment.network;
         let steps = context.nodes.iter().map(|&node| -> TryFuture<'_, _> {
             Box::pin(async move { Ok((node, network.power(node, step).await?)) })
         });

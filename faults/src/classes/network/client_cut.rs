@@ -140,22 +140,25 @@ impl Fault for ClientCut {
     }
 
     /// If any node will do, returns the nodes without a client, on which a cut has no effect.
-    fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {
-        let kind = NodeKind::of(entry, environment.kinds());
-        let leader = kind.map_or_else(|| environment.leader(), |kind| environment.leader_of(kind));
+    fn unchanged_nodes(&self, environment: &Environment<'_>, entry: &Entry) -> Vec<NodeId> {
+        let kind = NodeKind::of(entry, environment.kinds);
+        let leader = kind.map_or_else(
+            || environment.leaders.leader(),
+            |kind| environment.leaders.leader_of(kind),
+        );
         let may_hit_any_node =
             entry.target == Target::One || (entry.target == Target::Leader && leader.is_none());
         if !may_hit_any_node || entry.same_as.is_some() {
             return Vec::new();
         }
-        let nodes = kind.map_or_else(|| environment.nodes(), |kind| kind.nodes.clone());
-        unused(nodes, &environment.network().client_connections())
+        let nodes = kind.map_or_else(|| environment.processes.nodes(), |kind| kind.nodes.clone());
+        unused(nodes, &environment.network.client_connections())
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: ClientCutOptions = context.options_or_default()?;
-            let network = context.environment.network();
+            let network = context.environment.network;
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
             let rule = how.rule(hold.seeded(context.entry.seed));
 
@@ -184,7 +187,7 @@ impl Fault for ClientCut {
         Box::pin(async move {
             let how: ClientCutOptions = context.entry.options_or_default().unwrap_or_default();
             let seen = SeenAtInjection::deserialize(seen).unwrap_or_default();
-            let network = context.environment.network();
+            let network = context.environment.network;
             // Read the counters while the connections are still held.
             let ids: Vec<u64> = seen.connections.iter().map(|single| single.id).collect();
             let after = connection_bytes(&network.client_connections(), &ids);

@@ -82,7 +82,7 @@ impl Fault for Flap {
 
     fn cut(
         &self,
-        _environment: &dyn crate::Environment,
+        _environment: &crate::Environment<'_>,
         entry: &Entry,
         nodes: &[NodeId],
         chosen: &[NodeId],

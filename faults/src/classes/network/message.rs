@@ -70,7 +70,7 @@ impl Fault for Message {
         Box::pin(async move {
             let Context { entry, environment, nodes, .. } = *context;
             let messages = messages(context)?;
-            let links = links_touching(&environment.nodes(), nodes).into_iter().collect();
+            let links = links_touching(&environment.processes.nodes(), nodes).into_iter().collect();
             if !is_hold(entry) {
                 messages.begin(entry.id, links, rule(entry).map_err(EnvironmentError)?, entry.seed);
             } else if messages.reads_raft() {
@@ -146,7 +146,7 @@ fn rule(entry: &Entry) -> Result<MessageRule, String> {
 
 fn messages<'a>(context: &Context<'a>) -> Result<&'a dyn Messages, EnvironmentError> {
     let none = || EnvironmentError("the nodes' calls do not go through relays here".to_owned());
-    context.environment.messages().ok_or_else(none)
+    context.environment.messages.ok_or_else(none)
 }
 
 fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {

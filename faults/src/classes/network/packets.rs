@@ -184,7 +184,7 @@ fn begin(
     disturbance: Disturbance,
     percent: u8,
 ) -> Result<Value, EnvironmentError> {
-    let links = links_touching(&context.environment.nodes(), context.nodes);
+    let links = links_touching(&context.environment.processes.nodes(), context.nodes);
     packets(context)?.begin(context.entry.id, &links, disturbance, percent, context.entry.seed);
     Ok(Value::Null)
 }
@@ -200,11 +200,11 @@ fn begin_on_connection(
     percent: u8,
 ) -> Result<Value, EnvironmentError> {
     let Context { environment, entry, .. } = context;
-    let mut links = links_touching(&environment.nodes(), context.nodes);
+    let mut links = links_touching(&environment.processes.nodes(), context.nodes);
     Random::new(entry.seed, PEER_STREAM).shuffle(&mut links);
-    let leader = environment.leader();
+    let leader = environment.leaders.leader();
     let rank = |link: &Link| {
-        let is_used = environment.network().opened_connections(*link) > 0;
+        let is_used = environment.network.opened_connections(*link) > 0;
         let touches_leader = leader == Some(link.from) || leader == Some(link.to);
         (is_used, touches_leader)
     };
@@ -243,5 +243,5 @@ fn end(context: &Context<'_>, fate: &str) -> Evidence {
 
 fn packets<'a>(context: &Context<'a>) -> Result<&'a dyn Packets, EnvironmentError> {
     let none = || EnvironmentError("the network of this run carries no packets".to_owned());
-    context.environment.network().packets().ok_or_else(none)
+    context.environment.network.packets().ok_or_else(none)
 }

@@ -165,7 +165,8 @@ impl Fault for Slow {
         Box::pin(async move {
             let how = context.options_or_default::<SlowOptions>()?;
             let rule = how.rule(context.entry.seed);
-            let links = traffic::links_touching(&context.environment.nodes(), context.nodes);
+            let links =
+                traffic::links_touching(&context.environment.processes.nodes(), context.nodes);
             let mut touched: Vec<TrafficDirection> =
                 links.iter().copied().map(TrafficDirection::Link).collect();
             let rules = links.into_iter().map(|link| (link, rule)).collect();

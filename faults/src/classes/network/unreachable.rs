@@ -121,7 +121,7 @@ impl Fault for Unreachable {
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: UnreachableOptions = context.options_or_default()?;
-            let nodes = context.environment.nodes();
+            let nodes = context.environment.processes.nodes();
             let mut touched: Vec<TrafficDirection> =
                 links_to(&nodes, context.nodes).map(TrafficDirection::Link).collect();
             if how.clients {

@@ -121,7 +121,12 @@ impl Player<'_> {
 
     /// A command must not begin while its node is down or starting, because it may touch the node's files.
     fn has_dead_node(&self) -> bool {
-        self.context.environment.dead_nodes().iter().any(|node| self.context.nodes.contains(node))
+        self.context
+            .environment
+            .processes
+            .dead_nodes()
+            .iter()
+            .any(|node| self.context.nodes.contains(node))
     }
 
     /// Runs the command `evidence` for all injected nodes at once, and records each output or failure. If the fault

@@ -252,7 +252,7 @@ struct Player<'a> {
 impl<'a> Player<'a> {
     fn new(class: &'a OwnClass, context: &'a Context<'a>) -> Result<Self, EnvironmentError> {
         let missing = || EnvironmentError("this system has no commands for faults".to_owned());
-        let commands = context.environment.commands().ok_or_else(missing)?;
+        let commands = context.environment.commands.ok_or_else(missing)?;
         Ok(Self { class, context, commands, seed: context.entry.seed })
     }
 

@@ -22,7 +22,8 @@ impl Player<'_> {
     pub(super) async fn take_out(&self) -> Result<Value, EnvironmentError> {
         let Self { context, .. } = self;
         if !self.changes_members() {
-            let gone = context.for_each_node(|node| context.environment.kill(node)).await?;
+            let gone =
+                context.for_each_node(|node| context.environment.processes.kill(node)).await?;
             return Ok(json!({ "gone": gone }));
         }
         self.permit_exits(true);
@@ -67,7 +68,7 @@ impl Player<'_> {
                 }
                 self.start_anew(node).await?
             } else {
-                self.context.environment.restart(node).await?
+                self.context.environment.processes.restart(node).await?
             };
 
             let printed = self.run(CommandStep::CaughtUp, node, "").await?;
@@ -99,7 +100,7 @@ impl Player<'_> {
         if self.commands.renew(node).await? {
             self.run(CommandStep::Add, node, "").await?;
         }
-        let process = self.context.environment.restart(node).await?;
+        let process = self.context.environment.processes.restart(node).await?;
         let learner_ms = self.context.entry.how["learner_ms"].as_u64().unwrap_or(0);
         self.context.sleep(Duration::from_millis(learner_ms)).await;
         self.run(CommandStep::Join, node, "").await?;

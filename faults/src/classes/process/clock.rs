@@ -71,7 +71,7 @@ impl ClockOptions {
     /// Returns the options of the entry, reduced to the system's bound.
     fn in_effect(context: &Context<'_>) -> Result<Self, EnvironmentError> {
         let how = Self::from_entry(context.entry).map_err(EnvironmentError)?;
-        let bound = context.environment.max_clock_skew();
+        let bound = context.environment.max_clock_skew;
         Ok(bound.map_or(how, |bound| how.within(bound, context.entry.duration)))
     }
 
@@ -262,7 +262,7 @@ impl Fault for Clock {
 
 fn clocks<'a>(context: &Context<'a>) -> Result<&'a dyn Clocks, EnvironmentError> {
     let missing = || EnvironmentError("the nodes have no clocks of their own".to_owned());
-    context.environment.clocks().ok_or_else(missing)
+    context.environment.clocks.ok_or_else(missing)
 }
 
 /// Sets the clocks of all affected nodes, continuing past errors.

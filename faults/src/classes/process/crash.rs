@@ -177,7 +177,7 @@ impl Fault for Crash {
             context.require_nodes()?;
             let first =
                 if how.kind == CrashPattern::Rolling { &context.nodes[..1] } else { context.nodes };
-            let kills = first.iter().map(|&node| context.environment.kill(node));
+            let kills = first.iter().map(|&node| context.environment.processes.kill(node));
             let killed = run_all(kills.collect()).await.into_iter().collect::<Result<_, _>>()?;
             Ok(json!(KillsAndRestarts { killed, ..KillsAndRestarts::default() }))
         })
@@ -202,7 +202,8 @@ impl Fault for Crash {
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let mut kills = KillsAndRestarts::deserialize(seen).unwrap_or_default();
-            let restarts = context.nodes.iter().map(|&node| context.environment.restart(node));
+            let restarts =
+                context.nodes.iter().map(|&node| context.environment.processes.restart(node));
             // Restart all nodes before the first error is returned.
             for restarted in run_all(restarts.collect()).await {
                 kills.restarted.push(restarted?);
@@ -223,13 +224,13 @@ async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(),
     let half_turn = context.entry.duration / turns / 2;
     for (turn, &node) in context.nodes.iter().enumerate() {
         if turn > 0 {
-            kills.killed.push(context.environment.kill(node).await?);
+            kills.killed.push(context.environment.processes.kill(node).await?);
             *seen = json!(kills);
         }
         if !context.sleep(half_turn).await {
             return Ok(());
         }
-        kills.restarted.push(context.environment.restart(node).await?);
+        kills.restarted.push(context.environment.processes.restart(node).await?);
         *seen = json!(kills);
         if !context.sleep(half_turn).await {
             return Ok(());
@@ -277,7 +278,7 @@ async fn crash_again(
 /// Starts a node, kills it `life` later, and returns whether it served requests by then. Waits for both the restart and
 /// the kill to complete.
 async fn restart_and_kill(
-    environment: &dyn Environment,
+    environment: &Environment<'_>,
     node: NodeId,
     life: Duration,
 ) -> Result<(ObservedProcess, bool), EnvironmentError> {
@@ -285,14 +286,14 @@ async fn restart_and_kill(
         sleep(life).await;
         let deadline = Instant::now() + KILL_RETRY_LIMIT;
         loop {
-            match environment.kill(node).await {
+            match environment.processes.kill(node).await {
                 // The process may not have started yet.
                 Err(_) if Instant::now() < deadline => sleep(KILL_RETRY_PAUSE).await,
                 killed => return killed,
             }
         }
     };
-    let (restarted, killed) = tokio::join!(environment.restart(node), kill);
+    let (restarted, killed) = tokio::join!(environment.processes.restart(node), kill);
     let served = restarted.is_ok_and(|sighting| sighting.state == ProcessState::Running);
     Ok((killed?, served))
 }

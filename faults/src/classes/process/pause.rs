@@ -123,7 +123,7 @@ impl Fault for Pause {
 
     fn cut(
         &self,
-        _environment: &dyn crate::Environment,
+        _environment: &crate::Environment<'_>,
         entry: &Entry,
         nodes: &[NodeId],
         chosen: &[NodeId],
@@ -148,7 +148,7 @@ impl Fault for Pause {
             let links = hold(context).await?;
             let mut paused = Vec::new();
             for &node in context.nodes {
-                paused.push(context.environment.pause(node).await?);
+                paused.push(context.environment.processes.pause(node).await?);
             }
             Ok(json!(SeenAtInjection { paused, links }))
         })
@@ -161,7 +161,7 @@ impl Fault for Pause {
             let alone = context.options_or_default::<PauseOptions>()?.alone(context.entry);
             let may_continue = context.sleep(context.entry.duration.saturating_sub(alone)).await;
             // The time is taken first, because a node may answer before it is seen running.
-            seen["paused_until"] = json!(context.environment.now());
+            seen["paused_until"] = json!(context.environment.run.now());
             if may_continue && !alone.is_zero() {
                 resume_all(context).await?;
                 context.sleep(alone).await;
@@ -206,7 +206,7 @@ async fn release(
 
 /// Resumes every node. For a node that is already running, only reports its state.
 async fn resume_all(context: &Context<'_>) -> Result<Vec<ObservedProcess>, EnvironmentError> {
-    context.for_each_node(|node| context.environment.resume(node)).await
+    context.for_each_node(|node| context.environment.processes.resume(node)).await
 }
 
 /// The fault is effective if each process was seen stopped, and then running. If links were held

@@ -165,7 +165,7 @@ impl Fault for Starve {
 
 fn processors<'a>(context: &Context<'a>) -> Result<&'a dyn Processors, EnvironmentError> {
     let missing = || EnvironmentError("the nodes' processes cannot be starved".to_owned());
-    context.environment.processors().ok_or_else(missing)
+    context.environment.processors.ok_or_else(missing)
 }
 
 /// The fault is effective if each node was sampled often enough, and was stopped in at least half

@@ -77,10 +77,10 @@ impl Fault for Upgrade {
         entry.options_or_default::<UpgradeOptions>().map(drop)
     }
 
-    fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {
-        let Some(upgrades) = environment.upgrades() else { return Vec::new() };
+    fn unchanged_nodes(&self, environment: &Environment<'_>, entry: &Entry) -> Vec<NodeId> {
+        let Some(upgrades) = environment.upgrades else { return Vec::new() };
         let is_done = |node: &NodeId| upgrades.is_upgraded(*node) != Self::is_downgrade(&entry.how);
-        environment.nodes().into_iter().filter(is_done).collect()
+        environment.processes.nodes().into_iter().filter(is_done).collect()
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
@@ -123,7 +123,7 @@ impl Fault for Upgrade {
 
 fn upgrades<'a>(context: &Context<'a>) -> Result<&'a dyn Upgrades, EnvironmentError> {
     let missing = || EnvironmentError("this system has no variant to upgrade to".to_owned());
-    context.environment.upgrades().ok_or_else(missing)
+    context.environment.upgrades.ok_or_else(missing)
 }
 
 /// Returns whether the upgrade counts, and why.

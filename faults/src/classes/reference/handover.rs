@@ -106,11 +106,11 @@ struct StartedHandover {
 async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentError> {
     context.require_nodes()?;
     let failed = |why: &str| EnvironmentError(why.to_owned());
-    let shards = context.environment.shards().ok_or_else(|| failed("there are no shards"))?;
+    let shards = context.environment.shards.ok_or_else(|| failed("there are no shards"))?;
     let source = shards.shard_of(context.nodes[0]).ok_or_else(|| failed("no map was seen"))?;
     let mut random = Random::new(context.entry.seed, HANDOVER_STREAM);
-    let mut nodes = context.environment.nodes();
-    let dead = context.environment.dead_nodes();
+    let mut nodes = context.environment.processes.nodes();
+    let dead = context.environment.processes.dead_nodes();
     nodes.retain(|node| !dead.contains(node));
     random.shuffle(&mut nodes);
     // Nodes that are cut off come last, and the fault's own node just before them. A new leader that
@@ -130,7 +130,7 @@ async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentEr
 /// Waits until the handover has ended.
 async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, EnvironmentError> {
     let (Ok(started), Some(shards)) =
-        (StartedHandover::deserialize(seen), context.environment.shards())
+        (StartedHandover::deserialize(seen), context.environment.shards)
     else {
         let reason = "no handover was seen to start".to_owned();
         return Ok(Evidence { effective: false, reason, evidence: Value::Null });

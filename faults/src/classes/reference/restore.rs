@@ -135,7 +135,7 @@ fn draft(duration: Duration) -> Draft {
 
 fn backups<'a>(context: &Context<'a>) -> Result<&'a dyn Backups, EnvironmentError> {
     let missing = || EnvironmentError("this cluster cannot be backed up".to_owned());
-    context.environment.backups().ok_or_else(missing)
+    context.environment.backups.ok_or_else(missing)
 }
 
 /// The fault is effective if any backup was restored or found unusable. Otherwise the reason names

@@ -33,7 +33,7 @@ pub(super) struct Builder<'a> {
     /// The settings of the kind of node that the round hits.
     pub(super) settings: &'a Settings,
     pub(super) playback: &'a Playback,
-    pub(super) environment: &'a dyn Environment,
+    pub(super) environment: &'a Environment<'a>,
     pub(super) random: &'a mut Random,
     pub(super) strikes: &'a Strikes,
     pub(super) pace: Pace,

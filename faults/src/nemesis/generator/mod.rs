@@ -73,7 +73,7 @@ pub(super) struct Generator<'a> {
     /// The settings for each kind of node that faults may hit.
     kinds: Vec<Settings>,
     playback: &'a Playback,
-    environment: &'a dyn Environment,
+    environment: &'a Environment<'a>,
     table: Vec<Row>,
     /// The row of the last round that was drawn.
     last: Option<usize>,
@@ -90,7 +90,7 @@ impl<'a> Generator<'a> {
     pub(super) fn new(
         settings: &Settings,
         playback: &'a Playback,
-        environment: &'a dyn Environment,
+        environment: &'a Environment<'a>,
     ) -> Self {
         let kinds = settings.of_each_kind();
         let mut table = Vec::new();
@@ -216,7 +216,7 @@ impl<'a> Generator<'a> {
         }
         self.strikes.learn(&round.entries, receipts);
 
-        let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
+        let Some(mut log) = self.environment.moments.map(|log| log.lock()) else { return };
         // A moment of a restart that does not come must not stay the least tried.
         for aim in round.entries.iter().filter_map(Entry::aim).filter(|aim| aim.in_restart) {
             aim.any_of
@@ -432,7 +432,7 @@ fn is_possible(
     recipe: &Recipe,
     settings: &Settings,
     playback: &Playback,
-    environment: &dyn Environment,
+    environment: &Environment<'_>,
 ) -> bool {
     // If no node may be missing, none has to take over.
     let has_leader = settings.nodes > 1 && settings.budget.down > 0 && !playback.is_leaderless;
@@ -450,9 +450,9 @@ fn is_possible(
                 && !playback.has_shards
         }
         Need::Outage => playback.tests_outage,
-        Need::Shutdown => environment.can_shut_down() && playback.load.is_some(),
+        Need::Shutdown => environment.processes.can_shut_down() && playback.load.is_some(),
         Need::Leases => playback.has_leases,
-        Need::Raft => environment.messages().is_some_and(|messages| messages.reads_raft()),
+        Need::Raft => environment.messages.is_some_and(|messages| messages.reads_raft()),
         Need::Shards => playback.has_shards,
     });
 

@@ -12,13 +12,14 @@ use super::processes::{follow_if_running, follow_start, signal_behind_shell};
 use super::supervision::ProjectSupervisor;
 use crate::assertions::STOP_FAULTS;
 use crate::launcher::{
-    DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, LaunchError, Launcher, Location,
-    NodeClocks, NodeDisks, NodeSignal, ProcessExit, Step,
+    Abilities, DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, Inspection, LaunchError,
+    Launcher, Location, NodeClocks, NodeCommands, NodeSignal, ProcessExit, Services, Step,
+    Variants,
 };
 use crate::supervisor::{Spawn, evidence};
 use crate::{DeployError, KILL_LIMIT, NodeProcess};
 use faults::disk::Confined;
-use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
+use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use mechanisms::netns::Namespaces;
 use parking_lot::Mutex;
@@ -355,74 +356,6 @@ impl Launcher for Arc<ContainerLauncher> {
         Err(LaunchError::Refused("is a container, which cannot write a ready line".to_owned()))
     }
 
-    /// Runs a node's `pre_stop` hooks. The first call begins with the hooks of all containers that
-    /// are no nodes: as in Compose, the services that call the nodes come first.
-    fn prepare_stop(
-        &self,
-        _: &dyn System,
-        spec: &NodeSpec,
-        _: SocketAddr,
-        _: i32,
-        limit: Duration,
-    ) {
-        self.services_stop.call_once(|| {
-            let others =
-                (0..self.wiring.len()).filter(|index| self.containers()[*index].node.is_none());
-            super::side_by_side(others, |index| self.run_pre_stop(index, limit));
-        });
-        if let Ok(index) = self.index(spec.node) {
-            self.run_pre_stop(index, limit);
-        }
-    }
-
-    fn prepare_shutdown(
-        &self,
-        _: &dyn System,
-        spec: &NodeSpec,
-        _: SocketAddr,
-        _: i32,
-        limit: Duration,
-    ) {
-        if let Ok(index) = self.index(spec.node) {
-            self.run_pre_stop(index, limit);
-        }
-    }
-
-    /// Creates the node's container again if the `new` specification gives it another image than the `old` one.
-    fn change_variant(
-        &self,
-        system: &dyn System,
-        old: &NodeSpec,
-        new: &NodeSpec,
-    ) -> Result<(), LaunchError> {
-        let index = self.index(new.node)?;
-        let recreation = self.recreation.lock();
-        let (Some(recreation), Some(project)) = (&*recreation, &system.profile().nodes.containers)
-        else {
-            return Err(LaunchError::Refused("the containers belong to no project".to_owned()));
-        };
-
-        let Container { service, id, .. } = &self.containers()[index];
-        let [old, new] = [old, new].map(|spec| {
-            let image =
-                spec.settings.variant.as_ref().and_then(|variant| variant.images.get(service));
-            image.unwrap_or(&project.services[service].image)
-        });
-        if old == new {
-            return Ok(());
-        }
-
-        recreation
-            .replace(&self.supervisor, project, (service, id), new)
-            .map_err(|failure| LaunchError::Refused(failure.message))?;
-        self.hooks(index).copy_files().map_err(LaunchError::Refused)
-    }
-
-    fn program(&self, process: NodeProcess) -> Option<String> {
-        let id = &self.containers()[self.index(process.node).ok()?].id;
-        Some(self.docker().inspect(&[id]).ok()?.pop()?.image)
-    }
-
     /// Carries out a signal through the engine, and returns the process ID that stands for the container. A server
     /// behind a shell gets the stop signal directly.
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
@@ -517,6 +450,96 @@ impl Launcher for Arc<ContainerLauncher> {
         all.for_each(|folder| drop(Confined::entry(folder).remove_empty_folder()));
     }
 
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            commands: self,
+            variants: Some(self),
+            services: Some(self),
+            inspection: Some(self),
+            disks: Some(&self.disks),
+            clocks: Some(&self.clocks),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl NodeCommands for Arc<ContainerLauncher> {
+    fn fault_commands(&self) -> Option<&FaultCommands> {
+        Some(&self.commands)
+    }
+
+    /// Runs a node's `pre_stop` hooks. The first call begins with the hooks of all containers that
+    /// are no nodes: as in Compose, the services that call the nodes come first.
+    fn prepare_stop(
+        &self,
+        _: &dyn System,
+        spec: &NodeSpec,
+        _: SocketAddr,
+        _: i32,
+        limit: Duration,
+    ) {
+        self.services_stop.call_once(|| {
+            let others =
+                (0..self.wiring.len()).filter(|index| self.containers()[*index].node.is_none());
+            super::side_by_side(others, |index| self.run_pre_stop(index, limit));
+        });
+        if let Ok(index) = self.index(spec.node) {
+            self.run_pre_stop(index, limit);
+        }
+    }
+
+    fn prepare_shutdown(
+        &self,
+        _: &dyn System,
+        spec: &NodeSpec,
+        _: SocketAddr,
+        _: i32,
+        limit: Duration,
+    ) {
+        if let Ok(index) = self.index(spec.node) {
+            self.run_pre_stop(index, limit);
+        }
+    }
+}
+
+impl Variants for Arc<ContainerLauncher> {
+    /// Creates the node's container again if the `new` specification gives it another image than the `old` one.
+    fn change_variant(
+        &self,
+        system: &dyn System,
+        old: &NodeSpec,
+        new: &NodeSpec,
+    ) -> Result<(), LaunchError> {
+        let index = self.index(new.node)?;
+        let recreation = self.recreation.lock();
+        let (Some(recreation), Some(project)) = (&*recreation, &system.profile().nodes.containers)
+        else {
+            return Err(LaunchError::Refused("the containers belong to no project".to_owned()));
+        };
+
+        let Container { service, id, .. } = &self.containers()[index];
+        let [old, new] = [old, new].map(|spec| {
+            let image =
+                spec.settings.variant.as_ref().and_then(|variant| variant.images.get(service));
+            image.unwrap_or(&project.services[service].image)
+        });
+        if old == new {
+            return Ok(());
+        }
+
+        recreation
+            .replace(&self.supervisor, project, (service, id), new)
+            .map_err(|failure| LaunchError::Refused(failure.message))?;
+        self.hooks(index).copy_files().map_err(LaunchError::Refused)
+    }
+
+    fn program(&self, process: NodeProcess) -> Option<String> {
+        let id = &self.containers()[self.index(process.node).ok()?].id;
+        Some(self.docker().inspect(&[id]).ok()?.pop()?.image)
+    }
+}
+
+impl Services for Arc<ContainerLauncher> {
     fn service(&self, name: &str) -> Option<Arc<dyn Location>> {
         Some(Arc::new(
             self.containers().iter().find(|container| container.service == name)?.clone(),
@@ -561,21 +584,11 @@ impl Launcher for Arc<ContainerLauncher> {
     fn foreign_processes(&self) -> Vec<i32> {
         self.clocks.processes()
     }
+}
 
+impl Inspection for Arc<ContainerLauncher> {
     fn owner_pid(&self) -> Option<u32> {
         self.supervisor.process.pid()
-    }
-
-    fn disks(&self) -> Option<&dyn NodeDisks> {
-        Some(&self.disks)
-    }
-
-    fn fault_commands(&self) -> Option<&FaultCommands> {
-        Some(&self.commands)
-    }
-
-    fn clocks(&self) -> Option<&dyn Clocks> {
-        Some(&self.clocks)
     }
 
     /// A container can bypass the harness only through another network, so the audit compares the networks of all

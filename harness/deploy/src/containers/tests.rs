@@ -11,7 +11,7 @@ use super::startup::Startup;
 use super::supervision::ProjectSupervisor;
 use super::{container, volumes};
 use crate::NodeProcess;
-use crate::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
+use crate::launcher::{DiskSet, ExitStatus, Inspection, Launcher, NodeSignal};
 use crate::supervisor::Supervisor;
 use history::NodeId;
 use mechanisms::packets::Subnet;

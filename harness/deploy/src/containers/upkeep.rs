@@ -6,7 +6,7 @@
 
 use super::docker::RestartPolicy;
 use super::launcher::{ContainerLauncher, Phase};
-use crate::launcher::{ExitStatus, Launcher};
+use crate::launcher::{ExitStatus, Inspection};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::compose::Project;

@@ -170,14 +170,18 @@ impl Deployment {
 
     /// Makes everything durable that the nodes have written to simulated disks.
     pub fn write_back_disks(&self) -> Result<(), DeployError> {
-        self.launcher().disks().map_or(Ok(()), NodeDisks::write_back).map_err(DeployError::Disk)?;
+        self.launcher()
+            .abilities()
+            .disks
+            .map_or(Ok(()), NodeDisks::write_back)
+            .map_err(DeployError::Disk)?;
         self.inner.outside.lock().work_start = Some(self.inner.settings.clock.elapsed());
         Ok(())
     }
 
     /// Like [`write_back_disks`](Self::write_back_disks), but leaves out what only the servers themselves have written.
     pub fn write_back_set_up(&self) -> Result<(), DeployError> {
-        let has_mounts = self.launcher().disks().is_some_and(NodeDisks::are_mounted);
+        let has_mounts = self.launcher().abilities().disks.is_some_and(NodeDisks::are_mounted);
         if !has_mounts || self.tested_system().profile().nodes.containers.is_some() {
             return self.write_back_disks();
         }
@@ -191,7 +195,7 @@ impl Deployment {
 
     /// Heals all faults of every disk.
     pub(crate) fn release_disks(&self) {
-        if let Some(disks) = self.launcher().disks() {
+        if let Some(disks) = self.launcher().abilities().disks {
             disks.release();
         }
     }
@@ -227,7 +231,7 @@ impl Deployment {
                 self.inner.process_log.lock().paused(*node, false);
             }
         }
-        let Some(clocks) = self.launcher().clocks() else { return };
+        let Some(clocks) = self.launcher().abilities().clocks else { return };
         for node in self.nodes() {
             // Errors are ignored: there is nobody to report them to, and the nodes end soon.
             let _ = clocks.set(node, Skew::default());
@@ -238,7 +242,7 @@ impl Deployment {
 impl Inner {
     pub(crate) fn disks(&self) -> Result<&dyn NodeDisks, DeployError> {
         let missing = || DeployError::Disk("the launcher cannot reach the nodes' data".to_owned());
-        self.launcher.disks().ok_or_else(missing)
+        self.launcher.abilities().disks.ok_or_else(missing)
     }
 
     /// Waits until the ports of a killed node with fixed addresses are closed. An open port shows

@@ -6,7 +6,7 @@
 //! a time. If nodes report different configurations, the latest one counts. A configuration that is
 //! older than the last one observed is ignored.
 
-use super::{RealEnvironment, RunObserver};
+use super::NodeControl;
 use crate::launcher::NodeSignal;
 use crate::node_process::sighting;
 use crate::process_log::Intent;
@@ -218,7 +218,7 @@ fn failed(why: impl Into<String>) -> EnvironmentError {
     EnvironmentError(why.into())
 }
 
-impl<W: RunObserver> RealEnvironment<W> {
+impl NodeControl {
     fn administrator(&self) -> Result<&Arc<dyn Administrator>, EnvironmentError> {
         self.administrator.as_ref().ok_or_else(|| failed("this system cannot be administered"))
     }
@@ -415,7 +415,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     }
 }
 
-impl<W: RunObserver> Administration for RealEnvironment<W> {
+impl Administration for NodeControl {
     fn may_leave(&self, node: NodeId) -> Result<(), EnvironmentError> {
         let next = self.deployment.inner.next_incarnation(node);
         next.map(drop).map_err(|error| failed(error.to_string()))

@@ -1,8 +1,8 @@
 //! Runs the commands of a system's own faults, and gives a node the state of a new machine.
 
-use super::{RealEnvironment, RunObserver};
+use super::NodeControl;
 use crate::Deployment;
-use faults::{BoxFuture, CommandCall, CommandStep, Commands, Environment, EnvironmentError};
+use faults::{BoxFuture, CommandCall, CommandStep, Commands, EnvironmentError};
 use history::NodeId;
 use records::Observed;
 use records::values::duration;
@@ -67,7 +67,12 @@ impl Deployment {
         for attempt in 0.. {
             let peer = self.peer_of(node, leader, attempt).and_then(|peer| spec.peers.get(&peer));
             let peer: Option<IpAddr> = peer.map(std::net::SocketAddr::ip);
-            match self.launcher().run_fault_command(lifecycle, &spec, call, peer, &is_over) {
+            match self
+                .launcher()
+                .abilities()
+                .commands
+                .run_fault_command(lifecycle, &spec, call, peer, &is_over)
+            {
                 Ok(Some(printed)) => return Ok(printed),
                 // The attempt was cancelled, or its time ran out.
                 Ok(None) => break,
@@ -104,7 +109,7 @@ impl Deployment {
     }
 }
 
-impl<W: RunObserver> Commands for RealEnvironment<W> {
+impl Commands for NodeControl {
     /// Runs a step of a system's own fault on `node`. Dropping the future cancels the command.
     fn run(
         &self,
@@ -116,10 +121,10 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
             return Box::pin(self.deployment.maintain(node, call));
         }
 
-        let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
+        let kind = self.kinds.iter().find(|kind| kind.nodes.contains(&node));
         let leader = match kind {
-            Some(kind) => self.leader_of(kind),
-            None => Environment::leader(self),
+            Some(kind) => self.leaders.leader_of(kind),
+            None => self.leaders.leader(),
         };
 
         // The future owns `waiting`, so the blocking thread sees when the future is dropped.
@@ -136,7 +141,7 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         let record_errors = async move {
             while let Some(error) = errors.recv().await {
                 if ServerFault::find(&error).is_some() {
-                    self.observer.observe(Observed::CommandFailed { node: Some(node), error });
+                    self.journal.record(Observed::CommandFailed { node: Some(node), error });
                 }
             }
         };

@@ -1,7 +1,7 @@
 //! Backups for the fault `restore`: chooses the addresses and the folder, and numbers the restored states.
 
-use super::{RealEnvironment, RunObserver};
-use faults::{BackupMode, Backups, BoxFuture, Environment, RestoreOutcome};
+use super::NodeControl;
+use faults::{BackupMode, Backups, BoxFuture, RestoreOutcome};
 use history::NodeId;
 use std::collections::BTreeMap;
 use systems::{BackupTrial, RestoredState};
@@ -28,7 +28,7 @@ impl RestoreLog {
     }
 }
 
-impl<W: RunObserver> Backups for RealEnvironment<W> {
+impl Backups for NodeControl {
     /// Takes a backup, restores it into a new cluster, and records the restored state. The node `first`
     /// is asked for the backup before the others.
     fn restore(&self, mode: BackupMode, first: Option<NodeId>) -> BoxFuture<'_, RestoreOutcome> {
@@ -54,7 +54,7 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
                 first: first.and_then(|node| addresses.get(&node).copied()),
                 nodes: addresses.into_values().collect(),
                 folder: folder.restore(number),
-                now: &|| self.now(),
+                now: &|| self.journal.now(),
             };
 
             match try_backup(trial).await {

@@ -2,7 +2,8 @@
 //!
 //! The variant is a part of a node's specification, so every later start, probe and command of the node follows it.
 
-use super::{RealEnvironment, RunObserver};
+use super::NodeControl;
+use crate::launcher::LaunchError;
 use crate::stopping::SHUTDOWN_LIMIT;
 use crate::{DeployError, Deployment, NodeProcess};
 use faults::{BoxFuture, EnvironmentError, ObservedProcess, ObservedVersion, Upgrades};
@@ -33,13 +34,15 @@ impl Deployment {
         let stopped = self.shut_down(node, limit)?;
         let mut new = old.clone();
         new.settings.variant = if is_upgraded { inner.settings.node.variant.clone() } else { None };
-        self.launcher().change_variant(system, &old, &new)?;
+        let refused = || LaunchError::Refused("the launcher cannot upgrade nodes".to_owned());
+        let variants = self.launcher().abilities().variants.ok_or_else(refused)?;
+        variants.change_variant(system, &old, &new)?;
         inner.is_upgraded.lock().insert(node, is_upgraded);
         Ok(stopped.process)
     }
 }
 
-impl<W: RunObserver> RealEnvironment<W> {
+impl NodeControl {
     /// Asks a node for its version: by the command of the system's file, or else by the probe.
     async fn ask_version(&self, node: NodeId, deadline: Instant) -> Result<Option<String>, String> {
         let deployment = &self.deployment;
@@ -66,7 +69,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     }
 }
 
-impl<W: RunObserver> Upgrades for RealEnvironment<W> {
+impl Upgrades for NodeControl {
     fn is_upgraded(&self, node: NodeId) -> bool {
         self.deployment.inner.is_upgraded(node)
     }
@@ -104,7 +107,9 @@ impl<W: RunObserver> Upgrades for RealEnvironment<W> {
             };
             let program = self.run_blocking(move |deployment| {
                 let pid = deployment.inner.process_log.lock().pid(node);
-                Ok(pid.and_then(|pid| deployment.launcher().program(NodeProcess { node, pid })))
+                Ok(pid.and_then(|pid| {
+                    deployment.launcher().abilities().variants?.program(NodeProcess { node, pid })
+                }))
             });
             ObservedVersion::new(version, program.await.ok().flatten())
         })

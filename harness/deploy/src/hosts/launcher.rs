@@ -5,8 +5,8 @@ use super::fleet::{Fleet, Host};
 use super::paths;
 use super::protocol::{Audited, NodeRequest, PortableSpec, Request};
 use crate::launcher::{
-    ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
-    ReadyCheck, Step,
+    Abilities, ExitHook, ExitStatus, Fetcher, FileKind, Hosts, Inspection, LaunchError, Launcher,
+    NodeCommands, NodeDisks, NodeSignal, ReadyCheck, Step,
 };
 use crate::{DeployError, HostRecord, NodeProcess, Settings};
 use faults::clock::{ClockReading, Skew};
@@ -58,6 +58,65 @@ impl Launcher for HostLauncher {
         self.fleet.on_exit.get_or_init(|| hook);
     }
 
+    fn start(&self, _: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
+        self.fleet.ask(spec.node, NodeRequest::Start(spec.into(), step))
+    }
+
+    fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
+        self.ask_slowly(process.node, NodeRequest::AwaitReady(process.pid, limit), limit)
+    }
+
+    fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
+        self.fleet.ask(node, NodeRequest::Signal(signal))
+    }
+
+    fn state(&self, process: NodeProcess) -> ProcessState {
+        self.fleet.ask(process.node, NodeRequest::State(process.pid)).unwrap_or(ProcessState::Gone)
+    }
+
+    fn await_paused(
+        &self,
+        process: NodeProcess,
+        is_paused: bool,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let request = NodeRequest::AwaitPaused(process.pid, is_paused, limit);
+        self.ask_slowly(process.node, request, limit).map_err(|error| error.to_string())
+    }
+
+    fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError> {
+        self.fleet.await_exit(process, limit)
+    }
+
+    fn throttle(&self, node: NodeId, share: CpuShare) -> Result<(), LaunchError> {
+        self.fleet.ask(node, NodeRequest::Throttle(share))
+    }
+
+    fn usage(&self, process: NodeProcess) -> Option<ProcessUsage> {
+        self.fleet.ask(process.node, NodeRequest::Usage(process.pid)).ok()?
+    }
+
+    fn close(&self) -> Result<(), DeployError> {
+        Ok(self.fleet.close()?)
+    }
+
+    fn leave(&self) {
+        self.fleet.leave();
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            commands: self,
+            hosts: Some(self),
+            inspection: Some(self),
+            disks: Some(self),
+            clocks: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl NodeCommands for HostLauncher {
     fn write_files(&self, _: &Lifecycle, spec: &NodeSpec, in_data: bool) -> Result<(), String> {
         self.ask(spec.node, NodeRequest::WriteFiles { spec: spec.into(), in_data })
     }
@@ -69,14 +128,6 @@ impl Launcher for HostLauncher {
         files: Vec<NodeFile>,
     ) -> Result<(), String> {
         self.ask(spec.node, NodeRequest::WriteCertificates(spec.into(), files))
-    }
-
-    fn start(&self, _: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
-        self.fleet.ask(spec.node, NodeRequest::Start(spec.into(), step))
-    }
-
-    fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
-        self.ask_slowly(process.node, NodeRequest::AwaitReady(process.pid, limit), limit)
     }
 
     fn run_ready_command(
@@ -139,51 +190,15 @@ impl Launcher for HostLauncher {
             lifecycle.failed_stop.lock().get_or_insert(warning);
         }
     }
+}
 
-    fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
-        self.fleet.ask(node, NodeRequest::Signal(signal))
-    }
-
-    fn state(&self, process: NodeProcess) -> ProcessState {
-        self.fleet.ask(process.node, NodeRequest::State(process.pid)).unwrap_or(ProcessState::Gone)
-    }
-
-    fn await_paused(
-        &self,
-        process: NodeProcess,
-        is_paused: bool,
-        limit: Duration,
-    ) -> Result<(), String> {
-        let request = NodeRequest::AwaitPaused(process.pid, is_paused, limit);
-        self.ask_slowly(process.node, request, limit).map_err(|error| error.to_string())
-    }
-
-    fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError> {
-        self.fleet.await_exit(process, limit)
-    }
-
-    fn throttle(&self, node: NodeId, share: CpuShare) -> Result<(), LaunchError> {
-        self.fleet.ask(node, NodeRequest::Throttle(share))
-    }
-
-    fn usage(&self, process: NodeProcess) -> Option<ProcessUsage> {
-        self.fleet.ask(process.node, NodeRequest::Usage(process.pid)).ok()?
-    }
-
-    fn close(&self) -> Result<(), DeployError> {
-        Ok(self.fleet.close()?)
-    }
-
+impl Hosts for HostLauncher {
     fn fetcher(&self, kind: FileKind) -> Option<Fetcher> {
         let fleet = Arc::clone(&self.fleet);
         Some(Box::new(move || fleet.fetch(kind)))
     }
 
-    fn leave(&self) {
-        self.fleet.leave();
-    }
-
-    fn hosts(&self) -> Vec<HostRecord> {
+    fn records(&self) -> Vec<HostRecord> {
         self.fleet.hosts.iter().map(Host::record).collect()
     }
 
@@ -203,15 +218,9 @@ impl Launcher for HostLauncher {
     fn loss(&self) -> watch::Receiver<Option<Failure>> {
         self.fleet.loss.subscribe()
     }
+}
 
-    fn disks(&self) -> Option<&dyn NodeDisks> {
-        Some(self)
-    }
-
-    fn clocks(&self) -> Option<&dyn Clocks> {
-        Some(self)
-    }
-
+impl Inspection for HostLauncher {
     /// A successful audit also proves that no host had been lost before it.
     fn audit(
         &self,

@@ -5,14 +5,17 @@ use super::clocks::NodeClocks;
 use super::disks::DiskSet;
 use super::fault_commands::FaultCommands;
 use super::side_logs::{FileSearch, NodeLog, SideLogs};
-use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
+use super::{
+    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, Launcher, NodeCommands, NodeSignal,
+    Step, Variants, files,
+};
 use crate::audit::audit;
 use crate::error::DeployError;
 use crate::node_process::NodeProcess;
 use crate::settings::NodePaths;
 use crate::supervisor::confinement::Confinement;
 use crate::supervisor::{NamespacePaths, NodeMarks, Spawn, Supervisor, Surroundings, evidence};
-use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
+use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use mechanisms::disk::namespace::DiskAccess;
 use mechanisms::netns::{NamespaceHandle, Namespaces};
@@ -90,17 +93,6 @@ impl Launcher for LocalLauncher {
         }));
     }
 
-    fn write_files(
-        &self,
-        lifecycle: &Lifecycle,
-        spec: &NodeSpec,
-        in_data: bool,
-    ) -> Result<(), String> {
-        files::write_all(lifecycle, spec, &self.disks.folder(spec.node, &spec.data), in_data)?;
-        // A node that is prepared during the run must not lose these files in the next power loss.
-        if in_data { self.disks.write_back_node(spec.node) } else { Ok(()) }
-    }
-
     /// Spawns the node's command for `step` with the node's network, disk and clocks. Returns its process ID.
     fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
         let node = spec.node;
@@ -160,21 +152,6 @@ impl Launcher for LocalLauncher {
         Ok(pid)
     }
 
-    fn change_variant(
-        &self,
-        system: &dyn System,
-        old: &NodeSpec,
-        new: &NodeSpec,
-    ) -> Result<(), LaunchError> {
-        let Some(lifecycle) = system.lifecycle() else { return Ok(()) };
-        let data = &self.disks.folder(new.node, &new.data);
-        files::write_changed(lifecycle, old, new, data).map_err(LaunchError::Refused)
-    }
-
-    fn program(&self, process: NodeProcess) -> Option<String> {
-        Some(std::fs::read_link(format!("/proc/{}/exe", process.pid)).ok()?.display().to_string())
-    }
-
     fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
         self.supervisor.await_ready(process.pid, limit)
     }
@@ -229,24 +206,59 @@ impl Launcher for LocalLauncher {
         kept
     }
 
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            commands: self,
+            variants: Some(self),
+            inspection: Some(self),
+            disks: Some(&self.disks),
+            clocks: Some(&self.clocks),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl NodeCommands for LocalLauncher {
+    fn write_files(
+        &self,
+        lifecycle: &Lifecycle,
+        spec: &NodeSpec,
+        in_data: bool,
+    ) -> Result<(), String> {
+        files::write_all(lifecycle, spec, &self.disks.folder(spec.node, &spec.data), in_data)?;
+        // A node that is prepared during the run must not lose these files in the next power loss.
+        if in_data { self.disks.write_back_node(spec.node) } else { Ok(()) }
+    }
+
+    fn fault_commands(&self) -> Option<&FaultCommands> {
+        Some(&self.commands)
+    }
+}
+
+impl Variants for LocalLauncher {
+    fn change_variant(
+        &self,
+        system: &dyn System,
+        old: &NodeSpec,
+        new: &NodeSpec,
+    ) -> Result<(), LaunchError> {
+        let Some(lifecycle) = system.lifecycle() else { return Ok(()) };
+        let data = &self.disks.folder(new.node, &new.data);
+        files::write_changed(lifecycle, old, new, data).map_err(LaunchError::Refused)
+    }
+
+    fn program(&self, process: NodeProcess) -> Option<String> {
+        Some(std::fs::read_link(format!("/proc/{}/exe", process.pid)).ok()?.display().to_string())
+    }
+}
+
+impl Inspection for LocalLauncher {
     fn processes(&self, node: NodeId) -> Vec<i32> {
         self.clocks.processes_of(node)
     }
 
     fn owner_pid(&self) -> Option<u32> {
         self.supervisor.pid()
-    }
-
-    fn disks(&self) -> Option<&dyn NodeDisks> {
-        Some(&self.disks)
-    }
-
-    fn fault_commands(&self) -> Option<&FaultCommands> {
-        Some(&self.commands)
-    }
-
-    fn clocks(&self) -> Option<&dyn Clocks> {
-        Some(&self.clocks)
     }
 
     fn audit(

@@ -21,7 +21,7 @@ impl KillWatch {
         let running = deployment.inner.process_log.lock().running();
         for (node, first) in running {
             let watched = self.0.values().filter(|(owner, _)| owner.node == node).count();
-            let mut new = deployment.launcher().processes(node);
+            let mut new = deployment.processes(node);
             new.retain(|pid| *pid != first && !self.0.contains_key(pid));
 
             for pid in new.into_iter().take(WATCH_LIMIT - watched) {

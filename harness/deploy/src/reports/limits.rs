@@ -72,7 +72,7 @@ impl Deployment {
     pub fn outside_data(&self, node: NodeId) -> Option<LimitNote> {
         let outside = self.inner.outside.lock();
         let watched = outside.watched.get(&node).filter(|files| !files.is_empty())?;
-        let processes = self.launcher().processes(node).into_iter();
+        let processes = self.processes(node).into_iter();
         let maps = String::from_iter(
             processes.flat_map(|pid| fs::read_to_string(format!("/proc/{pid}/maps"))),
         );
@@ -90,7 +90,7 @@ impl Deployment {
     /// network namespace of the caller.
     pub fn unix_connection(&self) -> Option<LimitNote> {
         let table = |node| {
-            let pid = *self.launcher().processes(node).first()?;
+            let pid = *self.processes(node).first()?;
             let network = fs::read_link(format!("/proc/{pid}/ns/net")).ok()?;
             Some((node, network, fs::read_to_string(format!("/proc/{pid}/net/unix")).ok()?))
         };
@@ -112,7 +112,7 @@ impl Deployment {
 
     /// Follows the steps of a power loss: the disk hangs while the node lives, and loses data when the node is dead.
     pub(crate) fn follow_power_loss(&self, node: NodeId, command: DiskCommand) {
-        if command == DiskCommand::Hang && !self.launcher().processes(node).is_empty() {
+        if command == DiskCommand::Hang && !self.processes(node).is_empty() {
             let written = self.open_files(node, libc::S_IWUSR);
             self.inner.outside.lock().written.insert(node, written);
         } else if matches!(command, DiskCommand::Lose { .. })
@@ -186,7 +186,7 @@ impl Deployment {
 
     /// Returns the targets of a node's descriptors that have this `access`. Asks no file system, because a disk may hang.
     fn open_files(&self, node: NodeId, access: u32) -> Vec<PathBuf> {
-        let processes = self.launcher().processes(node).into_iter();
+        let processes = self.processes(node).into_iter();
         let links = processes.flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd"))).flatten();
         links
             .flatten()

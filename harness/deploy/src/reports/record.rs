@@ -1,6 +1,7 @@
 //! Describes a running deployment for `deployment.json`.
 
 use crate::Inner;
+use crate::launcher::Inspection;
 use crate::process_log::ProcessLog;
 use history::NodeId;
 use records::deployment::{DeploymentRecord, NodeRecord};
@@ -29,7 +30,7 @@ pub(crate) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
         version: settings.system.version(),
         directory: None,
         harness_pid: std::process::id(),
-        guardian_pid: inner.launcher.owner_pid(),
+        guardian_pid: inner.launcher.abilities().inspection.and_then(Inspection::owner_pid),
         nodes: nodes.collect(),
     }
 }

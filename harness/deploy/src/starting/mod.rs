@@ -114,7 +114,7 @@ impl Inner {
     pub(super) fn spawn_first(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
         if self.settings.first_start_node == Some(node)
             && self.settings.hosts.is_none()
-            && let Some(disks) = self.launcher.disks()
+            && let Some(disks) = self.launcher.abilities().disks
         {
             // If the disk does not answer, the search for crash states reports that later.
             let _ = disks.watch(node, WatchCommand::States(StateCommand::BeginFirstStart));
@@ -222,7 +222,7 @@ impl Inner {
 
     /// Names the simulated disk of a node that did not start, because the node itself cannot know of it.
     fn disk_advice(&self, node: NodeId) -> Option<String> {
-        let disks = self.launcher.disks().filter(|disks| disks.are_mounted())?;
+        let disks = self.launcher.abilities().disks.filter(|disks| disks.are_mounted())?;
         let mut seen = disks.watch(node, WatchCommand::Limitations).ok()?.limitations.into_keys();
         let which = seen.find(|what| what.is_refusal()).map(|what| format!(", which {what}"));
         Some(format!(

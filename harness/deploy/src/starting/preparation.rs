@@ -42,14 +42,22 @@ impl Inner {
         let specs = nodes.iter().map(|node| self.spec(*node));
         let specs = specs.collect::<Result<Vec<_>, _>>()?;
         let write = |spec, in_data| {
-            self.launcher.write_files(lifecycle, spec, in_data).map_err(DeployError::Disk)
+            self.launcher
+                .abilities()
+                .commands
+                .write_files(lifecycle, spec, in_data)
+                .map_err(DeployError::Disk)
         };
         let mut running = Vec::new();
         for spec in &specs {
             let in_data = false;
             write(spec, in_data)?;
             let files = lifecycle.certificates(Some(spec)).map_err(DeployError::Disk)?;
-            self.launcher.write_certificates(lifecycle, spec, files).map_err(DeployError::Disk)?;
+            self.launcher
+                .abilities()
+                .commands
+                .write_certificates(lifecycle, spec, files)
+                .map_err(DeployError::Disk)?;
             if lifecycle.prepare(spec).is_some() {
                 running.push(self.launch_process(spec, Step::Prepare)?);
             }

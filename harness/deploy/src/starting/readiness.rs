@@ -141,7 +141,12 @@ impl Inner {
                 }
                 Readiness::Command(lifecycle, spec) => {
                     let is_over = || is_over() || self.has_ended(process);
-                    match self.launcher.run_ready_command(lifecycle, spec, &is_over) {
+                    match self
+                        .launcher
+                        .abilities()
+                        .commands
+                        .run_ready_command(lifecycle, spec, &is_over)
+                    {
                         ReadyCheck::Passed => break,
                         ReadyCheck::Cancelled => {}
                         ReadyCheck::Failed(how) => missing = format!("its `ready` command {how}"),

@@ -97,7 +97,7 @@ impl Deployment {
     }
 
     /// Notes that a fault of this class begins or ends.
-    pub(crate) fn note_fault(&self, class: &str, event: &Value) {
+    pub fn note_fault(&self, class: &str, event: &Value) {
         let Ok(FaultEvent { id, phase, nodes }) = FaultEvent::deserialize(event) else { return };
         if let Some(calls) = &self.inner.settings.calls
             && phase == FaultPhase::Start

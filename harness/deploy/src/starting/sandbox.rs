@@ -82,7 +82,7 @@ impl Sandbox {
 
     /// Sends a command to the disk of a live node.
     pub fn tell(&self, node: NodeId, command: StateCommand) -> io::Result<StateReply> {
-        let disks = self.live.launcher().disks().ok_or(io::ErrorKind::Unsupported)?;
+        let disks = self.live.launcher().abilities().disks.ok_or(io::ErrorKind::Unsupported)?;
         Ok(disks.watch(node, WatchCommand::States(command)).map_err(Error::other)?.state)
     }
 
@@ -197,7 +197,8 @@ impl Sandbox {
         let seen = self
             .live
             .launcher()
-            .disks()?
+            .abilities()
+            .disks?
             .watch(node, WatchCommand::Limitations)
             .unwrap_or_default();
         if let Some(what) = seen.limitations.keys().find(|what| what.is_refusal()) {

@@ -27,6 +27,7 @@ use deploy::Sandbox;
 use faults::disk::{StateCommand, StateReply};
 use faults::{Moment, MomentLog, Random};
 use history::{Nanos, NodeId};
+use parking_lot::Mutex;
 use recording::ring;
 use records::crash_states::{CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult};
 use records::logs::exit_kind::ExitKind;
@@ -37,7 +38,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Error, Result};
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 use systems::NodeSpec;
 use tokio::sync::watch;
@@ -635,7 +636,7 @@ impl<'a> Search<'a> {
     fn record(&self, case: &Case, result: TrialResult) {
         let is_judged = !matches!(result, TrialResult::Unknown(_) | TrialResult::Unconfirmed(_));
         if is_judged && !case.state.is_first_start {
-            let mut log = self.links.moments.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut log = self.links.moments.lock();
             log.catalog.count_state(&case.state.moment);
         }
         self.links.records.append(&StateRecord::Trial { state: case.state.clone(), result });

@@ -2,6 +2,7 @@
 
 use super::memory::MemoryWatch;
 use deploy::Deployment;
+use deploy::launcher::Inspection;
 use parking_lot::Mutex;
 use records::RunFolder;
 use records::disks::{self, DiskNote};
@@ -50,7 +51,14 @@ impl LimitWatch {
         let shared = Arc::clone(&log);
         let task = tokio::spawn(async move {
             // A simulated deployment has neither disks nor processes.
-            while has_disks(&deployment) || deployment.launcher().owner_pid().is_some() {
+            while has_disks(&deployment)
+                || deployment
+                    .launcher()
+                    .abilities()
+                    .inspection
+                    .and_then(Inspection::owner_pid)
+                    .is_some()
+            {
                 // The next poll repeats a write that has failed, and the last one reports it.
                 let _ = poll(&deployment, Arc::clone(&shared)).await;
                 tokio::time::sleep(INTERVAL).await;
@@ -134,5 +142,5 @@ async fn poll(deployment: &Deployment, log: Arc<Mutex<LimitLog>>) -> io::Result<
 }
 
 fn has_disks(deployment: &Deployment) -> bool {
-    deployment.launcher().disks().is_some_and(|disks| disks.are_mounted())
+    deployment.launcher().abilities().disks.is_some_and(|disks| disks.are_mounted())
 }

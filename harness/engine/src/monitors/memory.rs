@@ -27,7 +27,7 @@ impl MemoryWatch {
     /// Returns `None` if the counter is missing, or is not that of the nodes' machine.
     pub(super) fn start(deployment: &Deployment) -> Option<Self> {
         let clock = deployment.clock();
-        if clock.is_simulated() || !deployment.launcher().hosts().is_empty() {
+        if clock.is_simulated() || !deployment.hosts().is_empty() {
             return None;
         }
         let counter = KillCounter::new(clock.elapsed(), kill_count()?);

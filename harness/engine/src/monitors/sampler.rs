@@ -4,6 +4,7 @@
 //! one. The memory and the descriptors of the nodes are sampled along the way.
 
 use deploy::Deployment;
+use deploy::launcher::{Abilities, Hosts, Launcher, Services};
 use history::Nanos;
 use parking_lot::Mutex;
 use recording::recorder::Journal;
@@ -112,12 +113,13 @@ impl SamplerState {
         // `own_stalls` are those of this machine, as opposed to the hosts.
         let own_stalls = self.monitor.sample();
         let launcher = self.deployment.as_ref().map(Deployment::launcher);
+        let abilities = launcher.map_or(Abilities::NONE, Launcher::abilities);
         let waits = self.meter.sample(
-            &launcher.map(|launcher| launcher.foreign_processes()).unwrap_or_default(),
+            &abilities.services.map(Services::foreign_processes).unwrap_or_default(),
             &own_stalls,
         );
         let (host_stalls, lost_on_hosts) =
-            launcher.map(|launcher| launcher.take_stalls()).unwrap_or_default();
+            abilities.hosts.map(Hosts::take_stalls).unwrap_or_default();
         let stalls = own_stalls.worst(host_stalls);
 
         let to = self.journal.now();

@@ -1,20 +1,22 @@
-//! Connects the nemesis with the run's clock, leader, history and receipts. The deployment provides the processes and
-//! proxies that the nemesis acts on. `signs` recognizes a failover in any system, and `moments` carries what the
+//! Connects the nemesis with the run's clock, leader, history and receipts. `leaders` and `run` implement these
+//! parts of its environment, and the deployment provides the rest. `signs` recognizes a failover in any system, and `moments` carries what the
 //! nemesis learns from run to run.
 
+mod leaders;
 pub(super) mod moments;
+mod run;
 mod signs;
 
 use crate::inquiry::Inquirer;
 use crate::observer::{ClusterView, KindView};
 use crate::replicas::Breaks;
 use crate::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
-use deploy::RunObserver;
-use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards, class_name};
+use deploy::Deployment;
+use faults::Run;
+use faults::{Receipt, Shards, class_name};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use recording::recorder::{Journal, JsonLines, Recorder};
-use records::Observed;
+use recording::recorder::{JsonLines, Recorder};
 use records::event::{Event, Sink};
 use records::recovery::{Access, Baseline, Input, time_between};
 use serde_json::Value;
@@ -41,10 +43,6 @@ const FIRST_WRITES: u64 = 3;
 const LEAST_REST: Duration = Duration::from_secs(1);
 /// A key that has failed for this long is tried before the next round.
 const SUSPICIOUS_SPAN: Duration = Duration::from_secs(4);
-/// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
-/// reads all sockets of the machine. Rounds heal several faults a second, so auditing every heal would take more
-/// processor time than the nodes use.
-const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
 
 /// What the nemesis is doing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +60,7 @@ pub(super) enum Activity {
 #[derive(Clone)]
 pub(super) struct NemesisHooks {
     pub(super) recorder: Arc<Recorder>,
-    journal: Arc<Journal>,
+    deployment: Deployment,
     /// The status of the main kind of node.
     pub(super) view: Arc<ClusterView>,
     kinds: Vec<KindView>,
@@ -109,7 +107,7 @@ struct HookState {
 impl NemesisHooks {
     pub(super) fn new(
         recorder: Arc<Recorder>,
-        journal: &Arc<Journal>,
+        deployment: Deployment,
         kinds: Vec<KindView>,
         groups: Arc<dyn Groups>,
         receipts: JsonLines,
@@ -123,7 +121,7 @@ impl NemesisHooks {
         let activity = watch::Sender::default();
         Self {
             recorder,
-            journal: Arc::clone(journal),
+            deployment,
             view,
             kinds,
             groups,
@@ -145,18 +143,6 @@ impl NemesisHooks {
     fn view_of(&self, node: NodeId) -> &ClusterView {
         let kind = self.kinds.iter().find(|kind| kind.nodes.contains(&node));
         kind.map_or(&self.view, |kind| &kind.view)
-    }
-
-    /// Returns the node that alone accepts writes, unless the probes of the main kind tell the leader.
-    fn unprobed_leader(&self) -> Option<NodeId> {
-        let writers = self.recorder.service().writers();
-        // With several true leaders, a busy key may bring all writes to one node for a while.
-        if writers.is_conclusive() && !self.view.tells_leaders() { writers.leader() } else { None }
-    }
-
-    /// Returns how often the writes have moved to another node, unless the probes of the main kind tell the leader.
-    fn unprobed_changes(&self) -> u64 {
-        if self.view.tells_leaders() { 0 } else { self.recorder.service().writers().changes() }
     }
 
     /// Returns a handle that is notified after each heal. In a run with rounds, some heals are skipped.
@@ -422,168 +408,5 @@ impl NemesisHooks {
 async fn until(is_reached: impl Fn() -> bool) {
     while !is_reached() {
         tokio::time::sleep(SLOW_POLL).await;
-    }
-}
-
-impl RunObserver for NemesisHooks {
-    fn now(&self) -> Nanos {
-        self.recorder.now()
-    }
-
-    /// Returns the node that a fault aimed at the leader hits. With shards, that is the leader of the group in focus.
-    /// If the probes name no leader, it is the node that alone accepts writes.
-    fn leader(&self) -> Option<NodeId> {
-        if let Some(leader) = self.groups.focused_leader().or_else(|| self.unprobed_leader()) {
-            return Some(leader);
-        }
-        let state = self.state.lock();
-        if state.has_several_leaders {
-            // The leaders of a sharded system take turns, round by round.
-            let leaders = self.view.leaders();
-            return leaders.get(state.rounds.checked_rem(leaders.len())?).copied();
-        }
-        drop(state);
-        let reported = self.view.leader().map(|leader| leader.node);
-        reported.or_else(|| self.recorder.service().writers().leader())
-    }
-
-    fn leaders(&self) -> Vec<NodeId> {
-        let has_several = self.state.lock().has_several_leaders;
-        if has_several && self.unprobed_leader().is_none() {
-            self.view.leaders()
-        } else {
-            Vec::new()
-        }
-    }
-
-    fn leader_changes(&self) -> u64 {
-        self.groups.leader_changes() + self.view.watch_leader_changes() + self.unprobed_changes()
-    }
-
-    fn leader_of(&self, kind: &NodeKind) -> Option<NodeId> {
-        let of_main = self.leader().filter(|leader| kind.nodes.contains(leader));
-        of_main.or_else(|| Some(self.view_of(*kind.nodes.first()?).leader()?.node))
-    }
-
-    fn leader_changes_of(&self, kind: &NodeKind) -> u64 {
-        let Some(node) = kind.nodes.first() else { return 0 };
-        let unprobed = if self.kinds[0].nodes.contains(node) { self.unprobed_changes() } else { 0 };
-        self.view_of(*node).watch_leader_changes() + unprobed
-    }
-
-    fn prolong(&self, is_undecided: bool) {
-        self.is_undecided.send_replace(is_undecided);
-    }
-
-    fn has_waited(&self, waited: Duration, limit: Duration) -> bool {
-        // The restart of a stuck cluster begins a new period, of which the nemesis knows nothing.
-        let period = time_between(self.recorder.recovery().last_change(), self.recorder.now());
-        self.recorder.has_expired(waited.min(period), limit)
-    }
-
-    fn change_load(&self, load: LoadChange) {
-        self.state.lock().pace.iter().for_each(|pace| pace.change(load));
-    }
-
-    fn acknowledged_writes(&self) -> u64 {
-        self.recorder.service().ok_writes
-    }
-
-    fn shards(&self) -> Option<&dyn Shards> {
-        self.groups.shards()
-    }
-
-    /// Completes when the next round may begin. May first take a break to compare the replicas.
-    fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
-        // Setting this time also marks the run as having rounds.
-        self.state.lock().next_announcement.get_or_insert_with(Instant::now);
-        Box::pin(async move {
-            tracing::debug!("waiting for the cluster to recover before the next round");
-            self.await_recovery().await;
-            self.await_keys().await;
-            self.groups.refocus();
-
-            let breaks = {
-                let mut state = self.state.lock();
-                state.waiting_since = None;
-                state.rounds += 1;
-                state.breaks.clone().zip(state.pace.clone())
-            };
-
-            if let Some(inquirer) = self.inquirer() {
-                inquirer.await_inquiry().await;
-            }
-            if let Some((breaks, pace)) = breaks
-                && breaks.take(&pace).await
-            {
-                self.await_first_writes(FIRST_LOOK).await;
-            }
-            if let Some(inspector) = self.inspector() {
-                let is_first = self.state.lock().rounds == 1;
-                inspector.prepare_round(is_first).await;
-            }
-        })
-    }
-
-    /// Reports the nemesis as idle, and waits until the run asks for another round. Returns the class of faults for
-    /// that round, and the time within which it must end.
-    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
-        Box::pin(async move {
-            self.activity.send_replace(Activity::Idle);
-            drop(
-                self.activity
-                    .subscribe()
-                    .wait_for(|activity| *activity != Activity::Idle)
-                    .await
-                    .ok()?,
-            );
-            match self.activity.send_replace(Activity::Playing) {
-                Activity::Asked(class, left) => Some((class, left)),
-                _ => None,
-            }
-        })
-    }
-
-    /// Writes the start or the end of a fault to the history.
-    fn record(&self, fault: &str, value: Value) {
-        let is_round = self.state.lock().next_announcement.is_some();
-        if is_round
-            && value["phase"] == "start"
-            && (value["target"] == "leader"
-                || faults::registry::needs(fault, faults::Capability::Transfer))
-        {
-            // An election is likely, and `worker::handover` must learn of the new leader at once.
-            // This call makes the observer poll faster for a while.
-            let _ = self.view.watch_leader_changes();
-        }
-        // Only the receipt, which follows the end event, says whether the heal has worked.
-        if value["phase"] == "start" {
-            self.begin(value["id"].as_u64().unwrap_or_default(), fault, &value);
-        }
-        if let Err(error) = self.recorder.nemesis(fault, value) {
-            self.state.lock().failure.get_or_insert(error.to_string());
-        }
-    }
-
-    fn observe(&self, what: Observed) {
-        self.journal.record(what);
-    }
-
-    /// Records the receipt of a fault that has ended, and announces the heal, which starts an audit. A run with
-    /// rounds announces at most one heal in each [`ANNOUNCEMENT_PAUSE`].
-    fn receipt(&self, receipt: &Receipt) {
-        self.end(receipt);
-        let mut receipt = receipt.clone();
-        if let Some(time) = self.state.lock().failover.take() {
-            receipt.set_failover(time);
-        }
-        self.receipts.append(&receipt);
-        match &mut self.state.lock().next_announcement {
-            Some(next) if Instant::now() < *next => return,
-            Some(next) => *next = Instant::now() + ANNOUNCEMENT_PAUSE,
-            None => {}
-        }
-        // The receipt is the last message about a fault, so the fault is healed.
-        self.healed.notify_one();
     }
 }

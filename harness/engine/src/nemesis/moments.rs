@@ -3,10 +3,11 @@
 
 use crate::context::RunContext;
 use faults::{Catalog, MomentLog};
+use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::{ResultsError, moments};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,14 +35,14 @@ impl SharedCatalog {
         log: Arc<Mutex<MomentLog>>,
     ) -> Result<Self, ResultsError> {
         let known = moments::read_shared(&path, &system)?;
-        log.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone_from(&known);
+        log.lock().catalog.clone_from(&known);
         Ok(Self { path, system, log, known: Mutex::new(known) })
     }
 
     /// Adds the new counts of this run to the file, and those of other runs to the log.
     fn exchange(&self) -> Result<(), ResultsError> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let log = || self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
+        let log = || self.log.lock();
         // `known` is the file after the last exchange. This run has added `own - known`, and others `merged - own`.
         let own = log().catalog.clone();
         let mut merged = Catalog::default();
@@ -80,7 +81,7 @@ impl RunMoments {
     }
 
     pub(crate) fn save(&self, run: &RunContext<'_>) -> Result<(), Failure> {
-        let log = self.log.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let log = self.log.lock().clone();
         if let Some(Err(error)) = self.shared.as_ref().map(|shared| shared.exchange()) {
             run.warn(format!("later runs will not know the moments of this one: {error}"));
         }
@@ -106,9 +107,9 @@ mod tests {
         // Two runs take turns. Each turn adds one strike, and then knows those of all turns so far.
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
-            run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
+            run.log.lock().catalog.add_difference(&Catalog::default(), &struck(1));
             run.exchange().unwrap();
-            assert_eq!(run.log.lock().unwrap().catalog, struck(total));
+            assert_eq!(run.log.lock().catalog, struck(total));
         }
 
         assert_eq!(moments::read_shared(&path, "store").unwrap(), struck(4));

@@ -184,7 +184,8 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
 
 /// Fetches the nodes' files that are not in the run folder yet, and warns if that fails.
 pub(crate) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
-    let Some(fetcher) = run.deployment.launcher().fetcher(kind) else { return };
+    let fetcher = run.deployment.launcher().abilities().hosts.and_then(|hosts| hosts.fetcher(kind));
+    let Some(fetcher) = fetcher else { return };
     let started = Instant::now();
     let with = "a copy of the nodes' files";
     let busy =

@@ -108,7 +108,7 @@ pub(crate) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let groups = groups(plan, &deployment, folder, &view, &recorder)?;
     let kinds = observer.kinds.clone();
     let nemesis_hooks =
-        NemesisHooks::new(recorder, &journal, kinds, groups, receipts, &sink, plan.time);
+        NemesisHooks::new(recorder, deployment.clone(), kinds, groups, receipts, &sink, plan.time);
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
 
     let run = RunContext {
@@ -260,7 +260,7 @@ fn record_deployment(
     deployment: &Deployment,
 ) -> Result<DeploymentRecord, Failure> {
     let mut record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
-    let hosts = deployment.launcher().hosts();
+    let hosts = deployment.hosts();
     if !hosts.is_empty() {
         // This machine may have another version than the hosts, or none.
         record.version = plan.version.clone().unwrap_or(record.version);

@@ -2,7 +2,7 @@
 //! bugs.
 
 use crate::context::RunContext;
-use deploy::launcher::FileKind;
+use deploy::launcher::{FileKind, Services};
 use deploy::traffic::outside_advice;
 use deploy::{NodeExit, Panic, ProtocolReport};
 use history::{Nanos, NodeId};
@@ -27,7 +27,8 @@ const PANIC_LINE_BYTES: u64 = 4_096;
 pub(crate) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<(), Failure> {
     write_clients(run);
     warn_of_failing_probe(run);
-    run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
+    let warnings = run.deployment.services().map(Services::warnings).unwrap_or_default();
+    warnings.into_iter().for_each(|warning| run.warn(warning));
 
     run.observer.stop();
     run.nemesis_hooks.groups.stop();
@@ -83,7 +84,7 @@ async fn finish_limits(run: &RunContext<'_>) -> Result<(), Failure> {
 
 /// Records the clocks and counters of the hosts at the end of the run, and warns of datagrams from outside the run.
 fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
-    let hosts = run.deployment.launcher().hosts();
+    let hosts = run.deployment.hosts();
     if hosts.is_empty() {
         return Ok(());
     }

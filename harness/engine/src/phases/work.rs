@@ -13,8 +13,8 @@ use crate::worker::{
     ReadyWorker, WorkerContext, handover, has_stateless_clients, leader_probe, prepare, renewals,
 };
 use crate::{EndReason, crash_states, live_view};
-use deploy::{RealEnvironment, RunObserver};
-use faults::{Nemesis, PlayedSchedule};
+use deploy::NodeControl;
+use faults::{Environment, Leaders, Nemesis, PlayedSchedule, Run};
 use recording::recorder::RecordError;
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
@@ -254,9 +254,10 @@ fn spawn_nemesis(
     let settings = plan.system().own_classes().sync_scope(|| plan.schedule_settings());
 
     let hooks = run.nemesis_hooks.clone();
-    let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
-        .with_quiet(run.collector.quiet.flag())
-        .with_moments(moments.map(|moments| Arc::clone(&moments.log)));
+    let control =
+        NodeControl::new(run.deployment.clone(), Arc::new(hooks.clone()), Arc::clone(&run.journal));
+    let quiet = run.collector.quiet.flag();
+    let moments = moments.map(|moments| Arc::clone(&moments.log));
     let has_rounds = extension::has_rounds(run.plan);
     let mut stopped = stopped.clone();
     let wait = extension::schedule_wait(run.plan);
@@ -272,11 +273,17 @@ fn spawn_nemesis(
             let _ = stopped.wait_for(|stopped| *stopped).await;
         };
 
+        let environment = Environment {
+            quiet: Some(&quiet),
+            moments: moments.as_deref(),
+            shards: hooks.groups.shards(),
+            ..control.environment(&hooks)
+        };
         let played = if has_rounds {
             let takeover = |node| hooks.await_takeover(node);
-            Nemesis::play_rounds(&settings, &playback, &environment, takeover, stop).await
+            Nemesis::play_rounds(&settings, &playback, environment, takeover, stop).await
         } else {
-            Nemesis::play(&schedule, &environment, stop).await
+            Nemesis::play(&schedule, environment, stop).await
         };
 
         hooks.prolong(false);

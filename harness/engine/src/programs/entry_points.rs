@@ -5,7 +5,7 @@
 
 use super::collector::{AssertionCollector, Source};
 use deploy::Deployment;
-use deploy::launcher::{EntryPoint, ExitStatus};
+use deploy::launcher::{EntryPoint, ExitStatus, Services};
 use history::Nanos;
 use recording::recorder::Recorder;
 use records::{Ending, ProgramRole, ProgramRun, Stated};
@@ -27,7 +27,7 @@ pub(super) struct EntryPoints {
 
 impl EntryPoints {
     pub(super) fn all(&self) -> Vec<EntryPoint> {
-        self.deployment.launcher().entry_points()
+        self.deployment.services().map(Services::entry_points).unwrap_or_default()
     }
 
     /// Completes when waiting longer for `setup_complete` is useless: a workload is at work, or none runs any more.

@@ -286,7 +286,12 @@ async fn run_first(
 
 async fn files_in_services(run: &RunContext<'_>) -> Vec<template::TemplateFile> {
     let deployment = run.deployment.clone();
-    let list = move || deployment.launcher().run_in_services(&template::listing_line());
+    let list = move || {
+        deployment
+            .services()
+            .map(|services| services.run_in_services(&template::listing_line()))
+            .unwrap_or_default()
+    };
     let listings = tokio::task::spawn_blocking(list).await.unwrap_or_default();
     listings
         .iter()
@@ -309,7 +314,7 @@ fn of_system(
 ) -> Result<Program, Failure> {
     let find = |name: &String| {
         let missing = || Failure::usage(format!("`programs.{key}`: there is no service `{name}`"));
-        run.deployment.launcher().service(name).ok_or_else(missing)
+        run.deployment.services().and_then(|services| services.service(name)).ok_or_else(missing)
     };
     let service = own.service.as_ref().map(find).transpose()?;
     Ok(Program { name: format!("programs.{key}"), role, service, command: own.command.clone() })

@@ -2,7 +2,9 @@
 
 use super::cluster::{Cluster, HEARTBEAT};
 use super::trace::{Bug, Condition};
-use deploy::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
+use deploy::launcher::{
+    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, Launcher, NodeSignal, Step,
+};
 use deploy::traffic::Traffic;
 use deploy::{DeployError, NodeProcess};
 use faults::{
@@ -98,6 +100,12 @@ impl Launcher for Cluster {
         Ok(())
     }
 
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities { inspection: Some(self), ..Abilities::NONE }
+    }
+}
+
+impl Inspection for Cluster {
     fn audit(
         &self,
         running: &dyn Fn() -> BTreeMap<NodeId, i32>,

@@ -41,12 +41,13 @@ use super::live_recovery::LiveRecovery;
 use crate::FaultPhase;
 use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
+use parking_lot::{Mutex, MutexGuard};
 use records::recovery::{Attempt, Input, Timeout, Wait, WaitRecord};
 use records::values::secrets::Secrets;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 use workloads::{Completion, Invocation, Properties, Workload};
 
@@ -528,7 +529,7 @@ impl Recorder {
 
     fn lock(&self) -> MutexGuard<'_, RecorderState> {
         // A panic in another thread leaves at worst an event that was written but not counted.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 
 use super::{JsonLines, Recorder};
 use history::Nanos;
+use parking_lot::Mutex;
 use records::{Revision, RevisionHeader};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// How many answers are kept in memory for `--fail-fast`.
 const MOST_KEPT: usize = 4096;
@@ -41,7 +42,7 @@ impl RevisionLog {
     /// Appends one revision.
     pub fn append(&self, revision: &Revision) {
         self.lines.append(revision);
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         if recent.len() == MOST_KEPT {
             recent.pop_front();
         }
@@ -50,7 +51,7 @@ impl RevisionLog {
 
     /// Returns the answers since the last call, and some before them.
     pub fn take_recent(&self) -> Vec<Revision> {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         let all = Vec::from(std::mem::take(&mut *recent));
         recent.extend(all[all.len().saturating_sub(OVERLAP)..].iter().cloned());
         all

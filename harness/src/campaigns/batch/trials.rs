@@ -4,13 +4,13 @@
 //! so an interrupted command loses nothing.
 
 use crate::campaigns::migrate;
+use parking_lot::Mutex;
 use records::{LineFile, Record, RunFolder};
 use report::terminal::announce;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use verdict::failures::Finding;
 use verdict::judging;
 use verdict::trials::RunRow;
@@ -45,7 +45,7 @@ pub(crate) fn read(failed: &RunFolder) -> Vec<RunRow> {
         }
     };
     if let Some(warning) = warning
-        && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(path)
+        && WARNED.lock().insert(path)
     {
         announce(false, "Warning", &warning);
     }

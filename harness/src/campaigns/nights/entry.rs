@@ -1,10 +1,10 @@
 //! The entries of `[[known]]` in a plan, and their conditions: a pattern for the log, and a class of faults.
 
+use parking_lot::Mutex;
 use records::values::exit::Failure;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use toml::{Table, Value};
 use verdict::{Doubt, Subject};
 
@@ -104,7 +104,7 @@ impl LogPattern {
     /// A pattern is compared with each failure of many nights, so it is compiled only once.
     pub(super) fn regex(&self) -> Regex {
         static COMPILED: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
-        let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut compiled = COMPILED.lock();
         let first_use = || compile(&self.0).expect("`new` has checked the pattern");
         compiled.entry(self.0.clone()).or_insert_with(first_use).clone()
     }

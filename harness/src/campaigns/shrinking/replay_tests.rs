@@ -3,17 +3,11 @@
 //! The rounds are drawn by other code than the one that checks a recorded plan. So real plans are played
 //! here in simulated time, against the fake cluster of the crate `faults`, and read back from a real run folder.
 
-#[allow(dead_code, reason = "the tests of `faults` use more of it")]
-#[path = "../../../../faults/tests/it/fake_environment.rs"]
-mod fake_environment;
-#[path = "../../../../faults/tests/it/fake_machines.rs"]
-mod fake_machines;
-
 use super::candidate::Candidate;
 use super::ranked_starts;
 use crate::campaigns::batch::RunCommand;
 use crate::campaigns::runs::first_plan;
-use fake_environment::FakeEnvironment;
+use faults::samples::FakeEnvironment;
 use faults::{MomentLog, Nemesis, Random, Receipt};
 use plans::{Plan, Subject};
 use records::values::exit::Failure;
@@ -57,7 +51,7 @@ async fn play(plan: &Plan, logs: bool) -> Played {
     cluster.moments = Some(MomentLog::default().into());
     cluster.machines = Some(Default::default());
     cluster.lead(1);
-    let state = cluster.seen.get_mut().unwrap();
+    let state = cluster.seen.get_mut();
     state.budget = Some(plan.fault_budget);
     state.recovery = Duration::from_millis(300);
     state.refuses_second_kill = true;
@@ -72,9 +66,9 @@ async fn play(plan: &Plan, logs: bool) -> Played {
     let takeover = |_| ready(Some(Duration::from_millis(100 + plan.seed.0 % 7 * 150)));
     let settings = plan.schedule_settings();
     let stop = std::future::pending();
-    let nemesis = Nemesis::play_rounds(&settings, &playback, &cluster, takeover, stop);
+    let nemesis = Nemesis::play_rounds(&settings, &playback, cluster.environment(), takeover, stop);
     let receipts = plan.system().own_classes().scope(nemesis).await.receipts;
-    Played { receipts, log: cluster.moments.unwrap().into_inner().unwrap() }
+    Played { receipts, log: cluster.moments.unwrap().into_inner() }
 }
 
 /// Returns the run for a seed. The lengths of the tables are coprime, so the seeds go through their combinations.

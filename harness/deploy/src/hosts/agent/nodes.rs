@@ -7,8 +7,8 @@ use crate::hosts::protocol::{
     self, Audited, FromAgent, NodeRequest, Orders, PortableSpec, Refusal,
 };
 use crate::launcher::{
-    FileKind, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
-    create_machines,
+    FileKind, Inspection, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit,
+    assertion_file, create_machines,
 };
 use crate::supervisor::{Mounts, Supervisor};
 use crate::traffic::hosts::open_node_ports;
@@ -113,18 +113,18 @@ impl Nodes {
         let disks = self.disks();
 
         let lifecycle = || system.lifecycle().ok_or_else(|| missing("system file"));
-        let clocks = || launcher.clocks().ok_or_else(|| missing("clocks of its own"));
+        let clocks = || launcher.abilities().clocks.ok_or_else(|| missing("clocks of its own"));
         let probe_address = self.ports.probes.get(&node).copied().ok_or_else(|| missing("probe"));
         let process = |pid| NodeProcess { node, pid };
         let spec = |spec| self.spec(node, paths, spec);
 
         match request {
-            NodeRequest::WriteFiles { spec: given, in_data } => {
-                reply(launcher.write_files(lifecycle()?, &spec(given), in_data))
-            }
-            NodeRequest::WriteCertificates(given, files) => {
-                reply(launcher.write_certificates(lifecycle()?, &spec(given), files))
-            }
+            NodeRequest::WriteFiles { spec: given, in_data } => reply(
+                launcher.abilities().commands.write_files(lifecycle()?, &spec(given), in_data),
+            ),
+            NodeRequest::WriteCertificates(given, files) => reply(
+                launcher.abilities().commands.write_certificates(lifecycle()?, &spec(given), files),
+            ),
             NodeRequest::Start(given, step) => {
                 let pid = launcher.start(system, &spec(given), step);
                 launched(pid.inspect(|pid| _ = self.started.lock().insert(node, *pid)))
@@ -133,15 +133,21 @@ impl Nodes {
                 launched(launcher.await_ready(process(pid), limit))
             }
             NodeRequest::RunReadyCommand(given) => {
-                value(launcher.run_ready_command(lifecycle()?, &spec(given), is_cancelled))
+                value(launcher.abilities().commands.run_ready_command(
+                    lifecycle()?,
+                    &spec(given),
+                    is_cancelled,
+                ))
             }
-            NodeRequest::RunFaultCommand(given, call, peer) => value(launcher.run_fault_command(
-                lifecycle()?,
-                &spec(given),
-                &call,
-                peer,
-                is_cancelled,
-            )),
+            NodeRequest::RunFaultCommand(given, call, peer) => {
+                value(launcher.abilities().commands.run_fault_command(
+                    lifecycle()?,
+                    &spec(given),
+                    &call,
+                    peer,
+                    is_cancelled,
+                ))
+            }
             NodeRequest::IsListening(at) => {
                 value(is_listening_in(self.network.namespaces(), node, at))
             }

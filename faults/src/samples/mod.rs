@@ -1,86 +1,97 @@
-//! A fake environment that records all calls, in virtual time.
+//! A fake environment that records all calls, in virtual time. Only tests use it.
 
-use super::fake_machines::FakeMachines;
-use faults::disk::{DiskCommand, DiskCounters, DiskReply, Disks, FlippedBit, LostData};
-use faults::message::{MessageCounts, MessageRule, Messages};
-use faults::{
-    Administration, AppliedPlan, BoxFuture, Environment, EnvironmentError, Handover, Link,
-    LinkCounters, Member, Members, Network, NetworkPlan, ObservedProcess, ProcessState, Receipt,
-    SnapshotTaken,
+#![allow(missing_docs, clippy::unwrap_used, reason = "only tests call this")]
+
+mod machines;
+
+pub use machines::FakeMachines;
+
+use crate::disk::{DiskCommand, DiskCounters, DiskReply, Disks, FlippedBit, LostData};
+use crate::message::{MessageCounts, MessageRule, Messages};
+use crate::{
+    Administration, AppliedPlan, BoxFuture, Environment, EnvironmentError, Handover, Leaders, Link,
+    LinkCounters, Member, Members, Network, NetworkPlan, ObservedProcess, ProcessState, Processes,
+    Receipt, Run, SnapshotTaken,
 };
 use history::{Nanos, NodeId};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 #[derive(Default)]
-pub(crate) struct FakeState {
-    pub(crate) log: Vec<String>,
-    pub(crate) events: Vec<(String, Value)>,
-    pub(crate) receipts: Vec<Receipt>,
-    pub(crate) plan: NetworkPlan,
-    pub(crate) down: BTreeSet<NodeId>,
+pub struct FakeState {
+    pub log: Vec<String>,
+    pub events: Vec<(String, Value)>,
+    pub receipts: Vec<Receipt>,
+    pub plan: NetworkPlan,
+    pub down: BTreeSet<NodeId>,
     /// The largest number of nodes that were down at the same time.
-    pub(crate) most_down: usize,
+    pub most_down: usize,
     /// The remaining number of injected failures, keyed by call name.
-    pub(crate) failures: BTreeMap<&'static str, u32>,
+    pub failures: BTreeMap<&'static str, u32>,
     /// The name of a call that always fails for one node, and that node. The node is whichever one the call is first
     /// made for.
     stuck: Option<(&'static str, Option<NodeId>)>,
     /// The counters that every message rule reports.
-    pub(crate) messages: MessageCounts,
-    pub(crate) reads_raft: bool,
+    pub messages: MessageCounts,
+    pub reads_raft: bool,
     leader: Option<NodeId>,
-    pub(crate) leader_changes: u64,
+    pub leader_changes: u64,
     /// Nodes that were removed from the cluster.
-    pub(crate) out: BTreeSet<NodeId>,
+    pub out: BTreeSet<NodeId>,
     lives: BTreeMap<NodeId, u32>,
     changes: u64,
     timeouts: usize,
     counters: BTreeMap<Link, LinkCounters>,
-    clients: BTreeMap<NodeId, faults::ClientCounters>,
+    clients: BTreeMap<NodeId, crate::ClientCounters>,
     /// The counters of each disk. Each disk fault increments a counter once, unless `idle_disks` is set.
     figures: BTreeMap<NodeId, DiskCounters>,
-    pub(crate) idle_disks: bool,
-    pub(crate) budget: Option<faults::Budget>,
-    pub(crate) damaged: Vec<NodeId>,
+    pub idle_disks: bool,
+    pub budget: Option<crate::Budget>,
+    pub damaged: Vec<NodeId>,
     /// How much longer than other calls a restart takes.
-    pub(crate) restart_delay: Duration,
+    pub restart_delay: Duration,
     /// Whether a kill of a node that is down returns an error, as for real processes, instead of failing the test.
-    pub(crate) refuses_second_kill: bool,
+    pub refuses_second_kill: bool,
     /// How long the command `caught_up` takes.
-    pub(crate) catching_up: Duration,
+    pub catching_up: Duration,
     /// How long the cluster takes to recover.
-    pub(crate) recovery: Duration,
-    pub(crate) quiet: tokio::sync::watch::Sender<bool>,
+    pub recovery: Duration,
     /// The lines that nodes will log: the time in milliseconds, the node and the text.
-    pub(crate) lines: Vec<(u64, u16, &'static str)>,
+    pub lines: Vec<(u64, u16, &'static str)>,
     /// Each change of the load, with its time.
-    pub(crate) loads: Vec<(Nanos, faults::LoadChange)>,
+    pub loads: Vec<(Nanos, crate::LoadChange)>,
     pids: BTreeMap<NodeId, u32>,
 }
 
 /// The fake environment. Each call on a process takes 10 ms.
-pub(crate) struct FakeEnvironment {
+pub struct FakeEnvironment {
     nodes: Vec<NodeId>,
-    pub(crate) kinds: Vec<faults::NodeKind>,
-    pub(crate) moments: Option<Mutex<faults::MomentLog>>,
+    pub kinds: Vec<crate::NodeKind>,
+    pub moments: Option<Mutex<crate::MomentLog>>,
     /// With machines, the links also carry the traffic that faults other than partitions need for an effect.
-    pub(crate) machines: Option<FakeMachines>,
+    pub machines: Option<FakeMachines>,
+    /// Sets and clears the flag that forbids faults.
+    pub quiet: watch::Sender<bool>,
+    is_quiet: watch::Receiver<bool>,
     start: Instant,
-    pub(crate) seen: Mutex<FakeState>,
+    pub seen: Mutex<FakeState>,
 }
 
 impl FakeEnvironment {
-    pub(crate) fn new(count: u16) -> Self {
+    pub fn new(count: u16) -> Self {
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let seen = FakeState {
             pids: nodes.iter().map(|&node| (node, u32::from(node.0) * 100)).collect(),
             ..FakeState::default()
         };
+        let (quiet, is_quiet) = watch::channel(false);
         Self {
+            quiet,
+            is_quiet,
             nodes,
             kinds: Vec::new(),
             moments: None,
@@ -90,32 +101,50 @@ impl FakeEnvironment {
         }
     }
 
-    pub(crate) fn lead(&self, leader: u16) {
+    /// Returns the environment in which every ability is this fake.
+    pub fn environment(&self) -> Environment<'_> {
+        let machines = self.machines.as_ref();
+        Environment {
+            kinds: &self.kinds,
+            budget: self.seen.lock().budget,
+            quiet: Some(&self.is_quiet),
+            moments: self.moments.as_ref(),
+            administration: Some(self),
+            commands: Some(self),
+            disks: Some(self),
+            messages: Some(self),
+            clocks: machines.map(|machines| machines as _),
+            processors: machines.map(|machines| machines as _),
+            ..Environment::new(self, self, self, self)
+        }
+    }
+
+    pub fn lead(&self, leader: u16) {
         self.log(format!("n{leader} leads"));
-        let mut seen = self.seen.lock().unwrap();
+        let mut seen = self.seen.lock();
         seen.leader = Some(NodeId(leader));
         seen.leader_changes += 1;
     }
 
-    pub(crate) fn fail(&self, verb: &'static str, times: u32) {
-        self.seen.lock().unwrap().failures.insert(verb, times);
+    pub fn fail(&self, verb: &'static str, times: u32) {
+        self.seen.lock().failures.insert(verb, times);
     }
 
-    pub(crate) fn fail_first_of(&self, verb: &'static str) {
-        self.seen.lock().unwrap().stuck = Some((verb, None));
+    pub fn fail_first_of(&self, verb: &'static str) {
+        self.seen.lock().stuck = Some((verb, None));
     }
 
-    pub(crate) fn log_text(&self) -> String {
-        self.seen.lock().unwrap().log.join("\n")
+    pub fn log_text(&self) -> String {
+        self.seen.lock().log.join("\n")
     }
 
     fn log(&self, line: String) {
         let time = self.start.elapsed().as_millis();
-        self.seen.lock().unwrap().log.push(format!("{time:>5} {line}"));
+        self.seen.lock().log.push(format!("{time:>5} {line}"));
     }
 
     fn refuses(&self, verb: &str) -> Result<(), EnvironmentError> {
-        let mut seen = self.seen.lock().unwrap();
+        let mut seen = self.seen.lock();
         match seen.failures.get_mut(verb) {
             Some(left) if *left > 0 => {
                 *left -= 1;
@@ -133,12 +162,12 @@ impl FakeEnvironment {
         state: ProcessState,
     ) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         Box::pin(async move {
-            let delay = self.seen.lock().unwrap().restart_delay * u32::from(verb == "restart");
+            let delay = self.seen.lock().restart_delay * u32::from(verb == "restart");
             sleep(Duration::from_millis(10) + delay).await;
             self.log(format!("{verb} {node}"));
             self.refuses(verb)?;
 
-            let mut seen = self.seen.lock().unwrap();
+            let mut seen = self.seen.lock();
             let seen = &mut *seen;
             // The call keeps failing for the first node that gets it.
             if let Some((stuck, first)) = &mut seen.stuck
@@ -166,18 +195,18 @@ impl FakeEnvironment {
     }
 }
 
-impl faults::Commands for FakeEnvironment {
+impl crate::Commands for FakeEnvironment {
     fn run(
         &self,
         node: NodeId,
-        call: faults::CommandCall,
+        call: crate::CommandCall,
     ) -> BoxFuture<'_, Result<String, EnvironmentError>> {
         Box::pin(async move {
             self.log(format!("{} {node}", call.step.name()));
             // Commands for later nodes end first. Each prints its node, and what `inject` printed.
             sleep(Duration::from_millis(10 - u64::from(node.0))).await;
-            let is_slow = call.step == faults::CommandStep::CaughtUp;
-            let time = self.seen.lock().unwrap().catching_up * u32::from(is_slow);
+            let is_slow = call.step == crate::CommandStep::CaughtUp;
+            let time = self.seen.lock().catching_up * u32::from(is_slow);
             sleep(time).await;
             self.refuses(call.step.name()).map(|()| format!("{node}{}", call.injected))
         })
@@ -187,7 +216,7 @@ impl faults::Commands for FakeEnvironment {
 
     fn renew(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
         self.log(format!("renew {node}"));
-        Box::pin(async move { Ok(self.seen.lock().unwrap().down.contains(&node)) })
+        Box::pin(async move { Ok(self.seen.lock().down.contains(&node)) })
     }
 }
 
@@ -199,7 +228,7 @@ impl Network for FakeEnvironment {
             self.log(format!("hold [{}]", held.join(" ")));
             self.refuses("apply")?;
 
-            let mut seen = self.seen.lock().unwrap();
+            let mut seen = self.seen.lock();
             // Pretend that something tried to cross every link that was held.
             let tried: Vec<Link> = seen.plan.rules.keys().copied().collect();
             for link in tried {
@@ -228,19 +257,19 @@ impl Network for FakeEnvironment {
         })
     }
 
-    fn packets(&self) -> Option<&dyn faults::Packets> {
+    fn packets(&self) -> Option<&dyn crate::Packets> {
         Some(self.machines.as_ref()?)
     }
 
     fn release(&self) {
-        self.seen.lock().unwrap().plan = NetworkPlan::default();
+        self.seen.lock().plan = NetworkPlan::default();
     }
 }
 
 impl FakeEnvironment {
     /// Returns all nodes that were not removed, each with the number of times it has been replaced.
     fn members(&self) -> Members {
-        let seen = self.seen.lock().unwrap();
+        let seen = self.seen.lock();
         let member = |node: &NodeId| Member {
             node: *node,
             life: seen.lives.get(node).copied().unwrap_or(0),
@@ -253,7 +282,7 @@ impl FakeEnvironment {
         sleep(Duration::from_millis(20)).await;
         self.log(format!("{verb} {node}"));
         self.refuses(verb)?;
-        let mut seen = self.seen.lock().unwrap();
+        let mut seen = self.seen.lock();
         seen.changes += 1;
         match verb {
             "remove" => drop(seen.out.insert(node)),
@@ -277,14 +306,14 @@ impl Administration for FakeEnvironment {
     }
 
     fn ended_process(&self, node: NodeId) -> Option<ObservedProcess> {
-        let seen = self.seen.lock().unwrap();
+        let seen = self.seen.lock();
         let process = ObservedProcess { node, pid: seen.pids[&node], state: ProcessState::Gone };
         seen.down.contains(&node).then_some(process)
     }
 
     /// Every failure of `admit` stands for a timeout.
     fn timed_out_changes(&self, _nodes: &[NodeId]) -> usize {
-        self.seen.lock().unwrap().timeouts
+        self.seen.lock().timeouts
     }
 
     fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {
@@ -294,7 +323,7 @@ impl Administration for FakeEnvironment {
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         Box::pin(async move {
             self.administer("replace", node).await?;
-            let mut seen = self.seen.lock().unwrap();
+            let mut seen = self.seen.lock();
             seen.down.remove(&node);
             *seen.lives.entry(node).or_default() += 1;
             let pid = seen.pids.get_mut(&node).unwrap();
@@ -335,12 +364,12 @@ impl Messages for FakeEnvironment {
     }
 
     fn reads_raft(&self) -> bool {
-        self.seen.lock().unwrap().reads_raft
+        self.seen.lock().reads_raft
     }
 
     fn end(&self, id: u64) -> BTreeMap<Link, MessageCounts> {
         self.log(format!("no rule {id}"));
-        let counts = self.seen.lock().unwrap().messages;
+        let counts = self.seen.lock().messages;
         BTreeMap::from([(Link::new(NodeId(1), NodeId(2)), counts)])
     }
 
@@ -349,80 +378,17 @@ impl Messages for FakeEnvironment {
     }
 }
 
-impl Environment for FakeEnvironment {
-    fn commands(&self) -> Option<&dyn faults::Commands> {
-        Some(self)
-    }
-
-    fn administration(&self) -> Option<&dyn Administration> {
-        Some(self)
-    }
-
+impl Processes for FakeEnvironment {
     fn nodes(&self) -> Vec<NodeId> {
         self.nodes.clone()
     }
 
-    fn leader(&self) -> Option<NodeId> {
-        self.seen.lock().unwrap().leader
-    }
-
-    fn leader_changes(&self) -> u64 {
-        self.seen.lock().unwrap().leader_changes
-    }
-
-    fn recovered(&self) -> BoxFuture<'_, ()> {
-        Box::pin(sleep(self.seen.lock().unwrap().recovery))
-    }
-
-    fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {
-        Some(self.seen.lock().unwrap().quiet.subscribe())
-    }
-
-    fn change_load(&self, load: faults::LoadChange) {
-        self.seen.lock().unwrap().loads.push((self.now(), load));
-    }
-
-    fn acknowledged_writes(&self) -> u64 {
-        self.now().0 / 1_000_000
-    }
-
-    fn moments(&self) -> Option<&Mutex<faults::MomentLog>> {
-        self.moments.as_ref()
-    }
-
-    fn new_log_lines(&self, node: NodeId) -> Vec<String> {
-        let mut seen = self.seen.lock().unwrap();
-        let now = self.now().0 / 1_000_000;
-        let lines = seen.lines.extract_if(.., |(time, of, _)| *time <= now && *of == node.0);
-        lines.map(|(.., line)| line.to_owned()).collect()
-    }
-
-    fn kinds(&self) -> &[faults::NodeKind] {
-        &self.kinds
-    }
-
-    fn budget(&self) -> Option<faults::Budget> {
-        self.seen.lock().unwrap().budget
-    }
-
     fn dead_nodes(&self) -> Vec<NodeId> {
-        self.seen.lock().unwrap().down.iter().copied().collect()
+        self.seen.lock().down.iter().copied().collect()
     }
 
     fn damaged_nodes(&self) -> Vec<NodeId> {
-        self.seen.lock().unwrap().damaged.clone()
-    }
-
-    fn now(&self) -> Nanos {
-        Nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap())
-    }
-
-    fn network(&self) -> &dyn Network {
-        self
-    }
-
-    fn messages(&self) -> Option<&dyn Messages> {
-        Some(self)
+        self.seen.lock().damaged.clone()
     }
 
     fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
@@ -441,34 +407,56 @@ impl Environment for FakeEnvironment {
         self.act("resume", node, ProcessState::Running)
     }
 
-    fn clocks(&self) -> Option<&dyn faults::Clocks> {
-        Some(self.machines.as_ref()?)
+    fn new_log_lines(&self, node: NodeId) -> Vec<String> {
+        let mut seen = self.seen.lock();
+        let now = self.now().0 / 1_000_000;
+        let lines = seen.lines.extract_if(.., |(time, of, _)| *time <= now && *of == node.0);
+        lines.map(|(.., line)| line.to_owned()).collect()
     }
 
-    fn processors(&self) -> Option<&dyn faults::Processors> {
-        Some(self.machines.as_ref()?)
+    fn release(&self, paused: &[NodeId]) {
+        self.log(format!("release {paused:?}"));
+        let mut seen = self.seen.lock();
+        seen.down.retain(|node| !paused.contains(node));
+    }
+}
+
+impl Leaders for FakeEnvironment {
+    fn leader(&self) -> Option<NodeId> {
+        self.seen.lock().leader
     }
 
-    fn disks(&self) -> Option<&dyn Disks> {
-        Some(self)
+    fn leader_changes(&self) -> u64 {
+        self.seen.lock().leader_changes
+    }
+}
+
+impl Run for FakeEnvironment {
+    fn now(&self) -> Nanos {
+        Nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap())
     }
 
     fn record(&self, fault: &str, value: Value) {
         let verb = format!("record {fault}");
         assert!(self.refuses(&verb).is_ok(), "{verb} fails here");
         self.log(format!("{} {fault} {}", value["phase"].as_str().unwrap(), value["id"]));
-        self.seen.lock().unwrap().events.push((fault.to_owned(), value));
+        self.seen.lock().events.push((fault.to_owned(), value));
     }
 
     fn receipt(&self, receipt: &Receipt) {
-        self.seen.lock().unwrap().receipts.push(receipt.clone());
+        self.seen.lock().receipts.push(receipt.clone());
     }
 
-    fn release(&self, paused: &[NodeId]) {
-        self.log(format!("release {paused:?}"));
-        Network::release(self);
-        let mut seen = self.seen.lock().unwrap();
-        seen.down.retain(|node| !paused.contains(node));
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        Box::pin(sleep(self.seen.lock().recovery))
+    }
+
+    fn change_load(&self, load: crate::LoadChange) {
+        self.seen.lock().loads.push((self.now(), load));
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.now().0 / 1_000_000
     }
 }
 
@@ -482,7 +470,7 @@ impl Disks for FakeEnvironment {
             self.log(format!("tell {node} {order:?}"));
             self.refuses("tell")?;
 
-            let mut seen = self.seen.lock().unwrap();
+            let mut seen = self.seen.lock();
             let increment = u64::from(!seen.idle_disks);
             let dead = seen.down.contains(&node);
             let figures = seen.figures.entry(node).or_default();
@@ -521,7 +509,7 @@ impl Disks for FakeEnvironment {
     ) -> BoxFuture<'_, Result<Option<FlippedBit>, EnvironmentError>> {
         Box::pin(async move {
             self.log(format!("flip {node}"));
-            let idle = self.seen.lock().unwrap().idle_disks;
+            let idle = self.seen.lock().idle_disks;
             Ok((!idle).then(|| FlippedBit { file: "f".to_owned(), offset: 1, bit: 2 }))
         })
     }
@@ -529,7 +517,7 @@ impl Disks for FakeEnvironment {
     fn flip_back(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
         Box::pin(async move {
             self.log(format!("flip back {node}"));
-            assert!(self.seen.lock().unwrap().down.contains(&node), "{node} is not down");
+            assert!(self.seen.lock().down.contains(&node), "{node} is not down");
             Ok(true)
         })
     }

@@ -1,16 +1,16 @@
 //! Packets, clocks and processors on which every fault has an effect.
 
-use faults::clock::{ClockReading, Skew};
-use faults::{
+use crate::clock::{ClockReading, Skew};
+use crate::{
     BoxFuture, Clocks, CpuShare, Disturbance, EnvironmentError, Link, PacketCounts, Packets,
     ProcessUsage, Processors,
 };
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 #[derive(Default)]
-pub(crate) struct FakeMachines {
+pub struct FakeMachines {
     readings: Mutex<BTreeMap<NodeId, ClockReading>>,
 }
 
@@ -25,12 +25,12 @@ impl Packets for FakeMachines {
 
 impl Clocks for FakeMachines {
     fn set(&self, node: NodeId, _: Skew) -> Result<(), EnvironmentError> {
-        self.readings.lock().unwrap().entry(node).or_default().wall_off += 1;
+        self.readings.lock().entry(node).or_default().wall_off += 1;
         Ok(())
     }
 
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
-        Ok(self.readings.lock().unwrap().get(&node).copied().unwrap_or_default())
+        Ok(self.readings.lock().get(&node).copied().unwrap_or_default())
     }
 }
 
