@@ -46,6 +46,12 @@ pub struct Properties {
     pub subscriptions: &'static [&'static str],
     /// The functions that hand a message over. A client that invokes only these holds no message and no subscription.
     pub sends: &'static [&'static str],
+    /// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
+    pub unconditional: &'static [&'static str],
+    /// The changes that may do nothing, but have an answer for that.
+    pub always_answered: &'static [&'static str],
+    /// The changes that return null if they did nothing.
+    pub null_if_idle: &'static [&'static str],
     /// The answers that a history must have to test the whole promise. A valid verdict names those that it lacks.
     pub needed_answers: &'static [NeededAnswer],
     /// The answers in which [`plant_violations`](crate::plant_violations) plants violations.
@@ -88,6 +94,20 @@ impl Properties {
         reads: &["read", "contains"],
         subscriptions: &[],
         sends: &[],
+        unconditional: &[
+            "write",
+            "put",
+            "append",
+            "txn",
+            "add",
+            "enqueue",
+            "send",
+            "broadcast",
+            "generate",
+            "echo",
+        ],
+        always_answered: &["cas", "delete", "remove"],
+        null_if_idle: &["dequeue", "acquire"],
         needed_answers: &[CHANGE_READ, ITEM_DEQUEUED],
         answers: AnswerSource::Whole("read"),
         violations: &[
@@ -99,6 +119,12 @@ impl Properties {
         advice_if_slow: None,
         advice_if_weak: None,
     };
+}
+
+impl Default for Properties {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
 }
 
 /// The advice for data types whose fast algorithm needs distinct values.

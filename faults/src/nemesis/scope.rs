@@ -25,7 +25,7 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn budget(&self) -> Option<Budget> {
-        self.kind.map(|kind| kind.budget).or_else(|| self.environment.budget)
+        self.kind.map(|kind| kind.budget).or(self.environment.budget)
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {

@@ -5,9 +5,9 @@ use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use faults::clock::{ClockReading, Skew};
 use faults::samples::FakeEnvironment;
 use faults::{
-    Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
-    EnvironmentError, Nemesis, ObservedProcess, ObservedShutdown, PlayedSchedule, ProcessUsage,
-    Processes, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, registry,
+    BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment, EnvironmentError,
+    Nemesis, ObservedProcess, ObservedShutdown, PlayedSchedule, ProcessUsage, Processes,
+    Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, registry,
 };
 use history::NodeId;
 use parking_lot::Mutex;

@@ -94,12 +94,24 @@ impl RunContext<'_> {
     }
 
     /// Begins a phase.
-    pub(super) fn enter(&mut self, phase: Phase) {
+    pub(super) fn enter(&self, phase: Phase) {
         tracing::debug!(?phase, "entering a phase");
         // Sample first, so that the delays so far are attributed to the previous phase.
         self.sampler.iter().for_each(|sampler| sampler.sample());
         self.journal.record(Observed::Phase { phase });
         self.emit(Event::Started(phase));
+    }
+
+    /// Awaits `step`. If a signal arrives first, announces the stop and returns `None`.
+    pub(super) async fn unless_signal<T>(&self, step: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.signals.reached(1) => {
+                self.emit(Event::Stopping);
+                None
+            }
+            done = step => Some(done),
+        }
     }
 
     /// Checks that no write to the run's files has failed so far.

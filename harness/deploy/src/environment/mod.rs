@@ -24,8 +24,8 @@ use faults::disk::{
     DiskCommand, DiskReply, Disks, FlippedBit, Sightings, TruncatedFile, WatchCommand,
 };
 use faults::{
-    BoxFuture, CpuShare, Environment, EnvironmentError, Leaders, Members, Messages, Network,
-    NodeKind, ObservedProcess, ObservedShutdown, ProcessUsage, Processes, Processors, Run, Shards,
+    BoxFuture, CpuShare, Environment, EnvironmentError, Leaders, Members, NodeKind,
+    ObservedProcess, ObservedShutdown, ProcessUsage, Processes, Processors, Run,
 };
 use history::NodeId;
 use new_lines::NewLines;

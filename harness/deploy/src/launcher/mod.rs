@@ -39,7 +39,7 @@ pub(crate) use steps::{ReadyCheck, assertion_file};
 
 use super::error::DeployError;
 use super::node_process::NodeProcess;
-use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
+use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use std::time::Duration;
 use systems::{NodeSpec, System};

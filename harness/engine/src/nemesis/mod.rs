@@ -13,7 +13,7 @@ use crate::replicas::Breaks;
 use crate::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
 use deploy::Deployment;
 use faults::Run;
-use faults::{Receipt, Shards, class_name};
+use faults::{Receipt, class_name};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use recording::recorder::{JsonLines, Recorder};

@@ -1,29 +1,29 @@
-//! The end of a run: the verdict, the counterexample, the report, and the removal of unneeded files.
+//! Judges the files of a run, and writes its verdict and its counterexample.
 
-use crate::context::{PROGRESS_INTERVAL, RunContext, showing};
-use crate::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
+use super::reporting::{self, fetch};
+use crate::context::{PROGRESS_INTERVAL, RunContext};
+use crate::run::write_error;
+use crate::{EndReason, RunResult};
 use deploy::PanicSearch;
 use deploy::launcher::FileKind;
-use recording::ring;
 use records::event::{Event, Phase};
 use records::values::exit::{Exit, Failure};
-use report::exhibits::{self, Sources};
-use report::page::messages::{Focus, Recording, write_window};
+use report::exchanges;
 use report::terminal::status::history_size;
-use report::{exchanges, page};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
-use verdict::explanation::scene;
-use verdict::injection::injections;
+use std::time::{Duration, Instant};
 use verdict::judging::{self, CheckInput, CheckOptions};
 use verdict::{Verdict, VerdictDocument};
+
+/// How long judging may take after an interruption.
+const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
 
 /// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real.
 /// If there is no violation, returns the failure. If nodes may
 /// have bypassed the proxies, nothing is judged.
 pub(crate) async fn judge(
-    run: &mut RunContext<'_>,
+    run: &RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<RunResult, Failure> {
     super::dead_threads::record(run);
@@ -40,7 +40,7 @@ pub(crate) async fn judge(
 
 /// Judges the run, unless it has failed with neither a history nor a crash, or an audit forbids judging.
 async fn judge_if_possible(
-    run: &mut RunContext<'_>,
+    run: &RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<RunResult, Failure> {
     if let Err(failure) = &ended {
@@ -82,7 +82,7 @@ fn outcome(
 }
 
 /// Judges the files and writes the verdict, the counterexample and the report.
-async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failure> {
+async fn judge_files(run: &RunContext<'_>) -> Result<VerdictDocument, Failure> {
     run.enter(Phase::Check);
     let counts = run.worker_context.recorder.counts();
     let operations = counts.values().map(recording::recorder::Count::total).sum();
@@ -109,23 +109,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });
     }
 
-    run.enter(Phase::Report);
-    if verdict.verdict != Verdict::Valid {
-        fetch(run, FileKind::Data).await;
-    }
-    write_messages(run, &recorded, &verdict).await;
-    if !verdict.failures.is_empty() {
-        verdict = with_exhibits(run, recorded, verdict.clone()).await.unwrap_or(verdict);
-    }
-    let folder = run.folder.clone();
-    write(run, "the report", move || page::write(&folder)).await;
-
-    if verdict.verdict == Verdict::Valid
-        && let Err(error) = run.folder.remove_data(run.plan.nodes)
-    {
-        run.warn(format!("the nodes' data was not removed: {error}"));
-    }
-    Ok(verdict)
+    Ok(reporting::write_report(run, recorded, verdict).await)
 }
 
 /// Runs the search on a blocking thread. After a signal the search gets only a few more seconds.
@@ -174,75 +158,12 @@ async fn run_check(
 }
 
 /// Waits for the first signal, if none has arrived yet, and then for a few more seconds.
-async fn interrupt_deadline(run: &RunContext<'_>) {
+pub(super) async fn interrupt_deadline(run: &RunContext<'_>) {
     if !run.signals.any() {
         run.signals.reached(1).await;
         run.emit(Event::Stopping);
     }
     tokio::time::sleep(INTERRUPTED_CHECK_LIMIT).await;
-}
-
-/// Fetches the nodes' files that are not in the run folder yet, and warns if that fails.
-pub(crate) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
-    let fetcher = run.deployment.launcher().abilities().hosts.and_then(|hosts| hosts.fetcher(kind));
-    let Some(fetcher) = fetcher else { return };
-    let started = Instant::now();
-    let with = "a copy of the nodes' files";
-    let busy =
-        || Event::Busy { word: "Fetching", with: with.to_owned(), elapsed: started.elapsed() };
-    showing(write(run, with, fetcher), || run.emit(busy())).await;
-}
-
-/// Keeps the messages around the first failure, if the nodes have recorded theirs.
-async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &VerdictDocument) {
-    let nodes = &run.deployment.tested_system().profile().nodes;
-    let injections = injections(&recorded.receipts, &recorded.history.nemesis);
-    let scene = scene(verdict, &injections, &recorded.observations);
-    let (Some(format), Some(scene)) = (nodes.messages, scene) else { return };
-    let recording = Recording {
-        nodes: run.plan.nodes,
-        // The start of the run on the machine's clock.
-        origin: ring::machine_time() - run.worker_context.recorder.now().0,
-        now: run.worker_context.recorder.now(),
-        describe: format.describe,
-        names: nodes.names,
-    };
-    let focus = Focus::new(verdict, &scene, recorded.receipts.clone());
-    let folder = run.folder.clone();
-    write(run, "the file of messages", move || write_window(&folder, recording, &focus)).await;
-}
-
-/// Saves the verdict again with its exhibits, which quote the file of messages.
-async fn with_exhibits(
-    run: &RunContext<'_>,
-    recorded: CheckInput,
-    mut verdict: VerdictDocument,
-) -> Option<VerdictDocument> {
-    let folder = run.folder.clone();
-    let save = move || {
-        exhibits::attach(&mut verdict, &Sources::new(&folder, &recorded));
-        records::write_json(&folder.verdict(), &verdict).map(|()| verdict)
-    };
-    write(run, "the proof", save).await
-}
-
-/// Writes a file on a blocking thread, and warns if that fails.
-async fn write<T: Send + 'static, E: ToString + Send + 'static>(
-    run: &RunContext<'_>,
-    what: &str,
-    work: impl FnOnce() -> Result<T, E> + Send + 'static,
-) -> Option<T> {
-    let writing = tokio::task::spawn_blocking(work);
-    let problem = tokio::select! {
-        written = writing => match written {
-            Ok(Ok(value)) => return Some(value),
-            Ok(Err(error)) => error.to_string(),
-            Err(error) => error.to_string(),
-        },
-        () = interrupt_deadline(run) => "it took too long after the signal".to_owned(),
-    };
-    run.warn(format!("{what} was not written: {problem}"));
-    None
 }
 
 #[cfg(test)]

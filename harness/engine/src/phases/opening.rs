@@ -9,6 +9,7 @@
 
 use crate::context::RunContext;
 use crate::monitors::leadership::{LeadershipWatch, election_hint};
+use crate::monitors::sampler::note_starvation;
 use crate::observer::ClusterView;
 use crate::programs::Programs;
 use crate::waiting::{log_lines, wait};
@@ -38,10 +39,21 @@ const SETUP_PAUSE: Duration = Duration::from_millis(500);
 /// The size beyond which the log of the set-up takes only the end of a successful attempt, in bytes.
 const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 
-/// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
-pub(crate) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
+/// Opens the cluster for work, and returns the user's programs. Returns `None` if a signal arrives first.
+pub(crate) async fn open(run: &mut RunContext<'_>) -> Result<Option<Programs>, Failure> {
+    let Some(opened) = run.unless_signal(await_service(run)).await else { return Ok(None) };
+    let opened = match run.deployment.tested_system().lifecycle() {
+        Some(lifecycle) => opened.map_err(|failure| lifecycle.explain_unset(failure)),
+        None => opened,
+    };
+    let programs = opened.map_err(|failure| note_starvation(run.sampler.as_deref(), failure))?;
+    run.has_opened = true;
+    Ok(Some(programs))
+}
+
+/// Waits until the cluster can take work, and audits its sockets.
+async fn await_service(run: &RunContext<'_>) -> Result<Programs, Failure> {
     run.enter(Phase::Elect);
-    let run = &*run;
     let system = run.deployment.tested_system();
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
 

@@ -211,8 +211,7 @@ fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
         serving: nodes().filter(|node| !without_clients.contains(node)).collect(),
         replicas: plan.main_kind().map_or_else(|| nodes().collect(), |kind| kind.nodes.clone()),
         kinds: plan.system().kinds(plan.nodes).into_iter().map(|kind| kind.nodes).collect(),
-        reads: properties.reads,
-        subscriptions: properties.subscriptions,
+        functions: properties,
         waiting: workload.waiting_functions(),
         may_redirect: plan.has_client_program(),
     }

@@ -1,13 +1,17 @@
 //! Stops the nodes and records the last facts about them: exits, panics, protocol violations and counters of seeded
 //! bugs.
 
+use super::opening;
+use crate::EndReason;
 use crate::context::RunContext;
+use crate::monitors::audits;
 use deploy::launcher::{FileKind, Services};
 use deploy::traffic::outside_advice;
 use deploy::{NodeExit, Panic, ProtocolReport};
 use history::{Nanos, NodeId};
 use mechanisms::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use recording::{network, ring};
+use records::event::Phase;
 use records::fatal_error::is_rust_panic;
 use records::logs::LogReader;
 use records::values::exit::Failure;
@@ -19,12 +23,74 @@ use std::time::Duration;
 
 /// How much of a line is compared with a panic. A panic quotes less.
 const PANIC_LINE_BYTES: u64 = 4_096;
+/// How long nodes may take to stop cleanly before they are killed.
+const STOP_GRACE: Duration = Duration::from_secs(5);
+/// How long nodes may take to stop cleanly if the run ends early.
+const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
+/// The time limit of the final audit after an interruption.
+pub(crate) const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
+
+/// Audits and stops the nodes. Returns how the run has `ended`, unless these steps reveal a failure.
+pub(crate) async fn stop(
+    run: &mut RunContext<'_>,
+    ended: Result<EndReason, Failure>,
+) -> Result<EndReason, Failure> {
+    let ended = ended.and_then(|ending| run.notes.failure().map_or(Ok(ending), Err));
+    let ended = final_audit(run, ended).await;
+
+    run.enter(Phase::Stop);
+    let is_complete = matches!(ended, Ok(EndReason::Complete));
+    let grace = if is_complete { STOP_GRACE } else { EARLY_STOP_GRACE };
+    let stopped = stop_nodes(run, grace).await;
+    let ended = ended.and_then(|ending| stopped.map(|()| ending));
+
+    // A lost host, a failure in the background or a failed start takes precedence over any other end.
+    let loss = run.deployment.host_loss().or_else(|| run.deployment.background_failure());
+    if let Some(loss) = loss.or_else(|| opening::failed_start(run, ended.as_ref().err())) {
+        run.audits.forbid_judging(&loss);
+        return Err(loss);
+    }
+    ended.and_then(|ending| run.check_files().map(|()| ending))
+}
+
+/// Audits the nodes' sockets one last time, even after a failure. If a connection bypasses the proxies, no part of
+/// the history is judged. After a signal the audit is limited to a short time.
+async fn final_audit(
+    run: &RunContext<'_>,
+    ended: Result<EndReason, Failure>,
+) -> Result<EndReason, Failure> {
+    // After a failure the audit itself may fail, and then only a bypass counts.
+    let may_be_impossible = ended.is_err();
+    let audit = run.audits.audit(may_be_impossible);
+    match unless_interrupted(audit, run.signals.reached(1)).await {
+        Some(audited) => audits::with_final_audit(ended, audited),
+        None => {
+            run.warn("the last check for proxy bypasses was abandoned after the signal".to_owned());
+            ended
+        }
+    }
+}
+
+/// Returns the result of `audit`, or `None` if `audit` takes too long after `signal`.
+pub(crate) async fn unless_interrupted<T>(
+    audit: impl Future<Output = T>,
+    signal: impl Future<Output = ()>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        audited = audit => Some(audited),
+        () = async {
+            signal.await;
+            tokio::time::sleep(EARLY_AUDIT_LIMIT).await;
+        } => None,
+    }
+}
 
 /// Stops every node and records what is known only after the stop.
 ///
 /// # Errors
 /// When a process cannot be stopped.
-pub(crate) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<(), Failure> {
+async fn stop_nodes(run: &mut RunContext<'_>, grace: Duration) -> Result<(), Failure> {
     write_clients(run);
     warn_of_failing_probe(run);
     let warnings = run.deployment.services().map(Services::warnings).unwrap_or_default();
@@ -35,7 +101,7 @@ pub(crate) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     let noted = finish_limits(run).await;
     // A failure to stop is returned only after the nodes' files and assertions have been collected.
     let stopped = run.deployment.stop(grace).await;
-    super::judge::fetch(run, FileKind::Other).await;
+    super::reporting::fetch(run, FileKind::Other).await;
     run.collector.finish();
     drop(run.stamper.take());
     let stopped = stopped.map_err(Failure::from)?;

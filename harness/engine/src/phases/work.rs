@@ -2,19 +2,19 @@
 
 use super::{extension, overload};
 use crate::context::{PROGRESS_INTERVAL, RunContext};
-use crate::monitors::cure;
-use crate::monitors::fail_fast::{self, WatchResult};
 use crate::monitors::leadership::LeadershipWatch;
 use crate::monitors::standstill::DeadClusterWatch;
+use crate::monitors::{self, cure};
 use crate::nemesis::Activity;
 use crate::nemesis::moments::RunMoments;
 use crate::programs::Drivers;
 use crate::worker::{
     ReadyWorker, WorkerContext, handover, has_stateless_clients, leader_probe, prepare, renewals,
 };
-use crate::{EndReason, crash_states, live_view};
+use crate::{EndReason, crash_states, live_view, replicas};
 use deploy::NodeControl;
 use faults::{Environment, Leaders, Nemesis, PlayedSchedule, Run};
+use futures_util::future::select_all;
 use recording::recorder::RecordError;
 use records::event::{Event, Phase};
 use records::recovery::WaitRecord;
@@ -41,11 +41,32 @@ const LOST_LEADER: &str = "the work ended early, because the machine is too busy
 const SLOWER_TIMERS: &str = "this run has the default timers, because the cluster kept no leader with those of fast \
     rounds while the machine was busy; `--election` sets a fixed timeout";
 
+/// Lets the clients work under faults, while the replicas are compared in the background. Returns why the work ended.
+pub(crate) async fn work(run: &RunContext<'_>, drivers: &Drivers) -> Result<EndReason, Failure> {
+    let nodes = Arc::new(run.deployment.clone());
+    let view = Arc::clone(&run.view);
+    let journal = Arc::clone(&run.journal);
+    let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
+    let moments = RunMoments::load(run)?;
+
+    let (ending, played) = work_and_heal(run, drivers, moments.as_ref()).await?;
+    if let Some(moments) = moments {
+        moments.save(run)?;
+    }
+
+    tracing::debug!(reason = ?ending, "the work has ended");
+    drop(comparisons);
+    if ending != EndReason::Stuck {
+        report_heal(run, played);
+    }
+    Ok(ending)
+}
+
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
 /// faults. The time counts from when the system is seen to bear the rate. Returns why the work ended, and what the nemesis did if it
 /// ended in time.
-pub(crate) async fn work(
-    run: &mut RunContext<'_>,
+async fn work_and_heal(
+    run: &RunContext<'_>,
     drivers: &Drivers,
     moments: Option<&RunMoments>,
 ) -> Result<(EndReason, Option<PlayedSchedule>), Failure> {
@@ -144,8 +165,44 @@ pub(crate) async fn work(
     Ok((ending, played))
 }
 
+/// Warns of the faults that were not healed. `played` is `None` if healing did not end in time.
+fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
+    let Some(played) = played else {
+        run.nemesis_hooks.note_unhealed();
+        run.warn("healing did not end in time; what was left was released".to_owned());
+        return;
+    };
+
+    // The first fault that cannot be healed is mostly the cause of the others.
+    let Some(((id, why), others)) = played.unhealed.split_first() else { return };
+    run.nemesis_hooks.note_unhealed();
+
+    let mut text = format!("fault {id}: {why}");
+    let nodes = played
+        .receipts
+        .iter()
+        .filter(|receipt| receipt.id == *id)
+        .flat_map(|receipt| &receipt.nodes);
+    let live = run.deployment.live();
+    let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
+
+    // Quote the log of a target that is down. After a crash, the verdict quotes the error instead.
+    let has_crashed =
+        run.deployment.exits().iter().any(|exit| exit.cause == records::ExitCause::Unexplained);
+    if !has_crashed
+        && let Some((node, line)) = nodes.filter(|node| !live.contains(node)).find_map(last_line)
+    {
+        text += &format!("; the last line of {node} is `{line}`");
+    }
+
+    if !others.is_empty() {
+        text += &format!("; {} more could not be healed either", others.len());
+    }
+    run.warn(text);
+}
+
 /// Enters the phase, and warns if the plan is gentler than usual.
-fn begin(run: &mut RunContext<'_>) {
+fn begin(run: &RunContext<'_>) {
     run.enter(Phase::Work);
     if !run.options.fail_fast {
         run.deployment.restart_after_crashes();
@@ -298,26 +355,8 @@ async fn await_end(
     start: Instant,
     workers: &mut JoinSet<Result<(), RecordError>>,
 ) -> Result<EndReason, Failure> {
-    let end = extension::await_end(run, start);
-    let interrupted = run.signals.reached(1);
-    let recorder = Arc::clone(&run.worker_context.recorder);
-    let watch_nodes = fail_fast::watch_nodes(
-        Arc::clone(&recorder),
-        run.deployment.clone(),
-        Arc::clone(&run.view),
-    );
-    let watch_history = fail_fast::watch(recorder, run.workload, run.header.clone());
-    let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
-    let mut watch_raft = std::pin::pin!(run.raft.violation());
-
-    let fail_fast = run.options.fail_fast;
-    let mut watches_history = fail_fast && run.load.has_history();
-    let can_ask = run.nemesis_hooks.inquirer().is_some();
-    let broken_assertion = Arc::clone(&run.collector).violation();
-    let leak = run.audits.leak();
-    let not_a_client = run.notes.not_a_client();
-    tokio::pin!(end, interrupted, watch_nodes, watch_history, leak, not_a_client, broken_assertion);
-
+    let mut interrupted = std::pin::pin!(run.signals.reached(1));
+    let mut first_end = select_all(monitors::all(run, extension::await_end(run, start)));
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     // Without this, the first tick would come at once.
@@ -329,22 +368,7 @@ async fn await_end(
         tokio::select! {
             biased;
             () = &mut interrupted => return Ok(EndReason::Interrupted),
-            leak = &mut leak => return Err(leak),
-            failure = &mut not_a_client => return Err(failure),
-            () = &mut end => return Ok(EndReason::Complete),
-            () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
-            () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
-            () = &mut watch_raft, if fail_fast => return Ok(EndReason::Violated),
-            () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
-            seen = &mut watch_history, if watches_history => match seen {
-                // This reason leads to a last inquiry before the nodes stop.
-                WatchResult::Violation if can_ask => return Ok(EndReason::WrongAnswer),
-                WatchResult::Violation => return Ok(EndReason::Violated),
-                WatchResult::Unavailable(why) => {
-                    watches_history = false;
-                    run.warn(format!("the history will not end the run early: {why}"));
-                }
-            },
+            (ending, ..) = &mut first_end => return ending,
             Some(ended) = workers.join_next() => check(ended)?,
             _ = progress.tick() => live_view::show(run, run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {

@@ -186,7 +186,7 @@ impl Simulation {
         self.edit.into_iter().for_each(|edit| edit(&mut plan));
         let folder =
             RunFolder::create(directory.path(), "simulated", &plan.workload, seed).unwrap();
-        crate::write_plan(&plan, &folder).unwrap();
+        crate::execution::write_plan(&plan, &folder).unwrap();
 
         for (time, act) in self.actions {
             let cluster = cluster.clone();
@@ -208,7 +208,7 @@ impl Simulation {
             clock: clock.clone(),
         };
 
-        let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(crate::run(setup))).await;
+        let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(crate::run::run(setup))).await;
         let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));
         let events = std::mem::take(&mut *events.0.lock());
         let trace = std::mem::take(&mut cluster.lock().trace);

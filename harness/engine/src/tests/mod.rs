@@ -17,7 +17,7 @@ mod schedules;
 
 use super::load::{final_reads, settle};
 use super::monitors::fail_fast;
-use super::{EARLY_AUDIT_LIMIT, unless_interrupted};
+use super::phases::stop::{EARLY_AUDIT_LIMIT, unless_interrupted};
 use crate::worker::{Clients, WorkerContext, suspects, with_reuse};
 use history::{Header, NodeId};
 use recording::recorder::Recorder;

@@ -5,7 +5,6 @@
 //! mismatch or an empty queue is neither a success nor a failure, but it ends a row of failures. Many failures
 //! without any success count even so.
 
-use super::streak::UNCONDITIONAL;
 use super::{
     Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, LostTime, Streak, is_refusal,
 };
@@ -15,10 +14,6 @@ use std::fmt;
 use std::time::Duration;
 use workloads::MISMATCH;
 
-/// The built-in changes that may do nothing, but have an answer for that.
-const ALWAYS_ANSWERED: [&str; 3] = ["cas", "delete", "remove"];
-/// The built-in changes that return null if they did nothing.
-pub const NULL_IF_IDLE: [&str; 2] = ["dequeue", "acquire"];
 /// Fewer failures in a row are taken for chance.
 const LEAST_UNEXPLAINED: u64 = 5;
 pub const LEAST_EXPLAINED: u32 = 20;
@@ -70,8 +65,9 @@ impl FunctionDuties {
     /// `period` is the time without any fault in which the whole attempt lies.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
         let function_via = |node| Function { name: attempt.f.to_owned(), node };
-        let access =
-            Access::new(attempt.only_reads(claim) || claim.subscriptions.contains(&attempt.f));
+        let access = Access::new(
+            attempt.only_reads(claim) || claim.functions.subscriptions.contains(&attempt.f),
+        );
 
         if attempt.is_ok() && period.is_some() {
             // A node that serves changes must also serve reads.
@@ -79,8 +75,9 @@ impl FunctionDuties {
         }
 
         // An empty queue, a held lock or a mismatch is neither a success nor a failure.
-        let did_nothing =
-            claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
+        let did_nothing = claim.waiting.is_none()
+            && attempt.found_nothing
+            && claim.functions.null_if_idle.contains(&attempt.f);
         if did_nothing || attempt.error == MISMATCH {
             for node in [None, attempt.node, attempt.asked] {
                 self.end_row(&function_via(node));
@@ -210,9 +207,11 @@ fn may_be_right(attempt: &Attempt<'_>, claim: &Claim) -> bool {
     // known to complete must answer.
     let must_answer = match &claim.waiting {
         Some(waiting) => !waiting.contains(attempt.f),
-        None => [claim.reads, &UNCONDITIONAL, &ALWAYS_ANSWERED]
-            .iter()
-            .any(|list| list.contains(&attempt.f)),
+        None => {
+            [claim.functions.reads, claim.functions.unconditional, claim.functions.always_answered]
+                .iter()
+                .any(|list| list.contains(&attempt.f))
+        }
     };
     let names_other_node = attempt.kind == Kind::Fail && attempt.asked != attempt.node;
     !must_answer

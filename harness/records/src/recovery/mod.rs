@@ -33,7 +33,7 @@ mod shards;
 mod streak;
 mod waits;
 
-pub use functions::{Function, LEAST_EXPLAINED, NULL_IF_IDLE};
+pub use functions::{Function, LEAST_EXPLAINED};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
 pub use redirect::{UNKNOWN_REDIRECT, error_of_declined, is_redirect, is_refusal};
@@ -56,6 +56,7 @@ use service::ServiceDuties;
 use shards::ShardDuties;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use workloads::Properties;
 
 /// How often a client is replaced within one limit, at most. Its start may be expensive.
 const CLIENTS_PER_LIMIT: u32 = 10;
@@ -78,10 +79,8 @@ pub struct Claim {
     pub replicas: Vec<NodeId>,
     /// The nodes of each kind. Each kind has its own roles and its own log.
     pub kinds: Vec<Vec<NodeId>>,
-    /// The functions that only read.
-    pub reads: &'static [&'static str],
-    /// The functions that wait for changes, such as a watch.
-    pub subscriptions: &'static [&'static str],
+    /// What the workload says of its functions, such as which only read.
+    pub functions: Properties,
     /// The functions that cannot complete in some state. `None` without a model.
     pub waiting: Option<BTreeSet<&'static str>>,
     /// Whether the nodes may divide the work. They then need neither serve everything nor catch up in time.
@@ -334,7 +333,7 @@ impl Recovery {
             return;
         }
         self.keys.add(attempt, is_in_calm_period.then_some(self.period), &self.claim);
-        self.health.add(attempt, is_in_calm_period);
+        self.health.add(attempt, is_in_calm_period, &self.claim);
         if is_undisturbed {
             self.service.add(attempt, self.is_working, &self.claim);
         }

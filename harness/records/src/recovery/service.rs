@@ -8,7 +8,7 @@
 //! chooses. A failure then counts only if a healthy system would not have answered so, and if clients kept asking.
 
 use super::relapses::Relapses;
-use super::streak::{UNCONDITIONAL, is_long_pause};
+use super::streak::is_long_pause;
 use super::{Access, Attempt, Claim, Service, Streak, is_refusal};
 use history::{Kind, Nanos, NodeId};
 use std::collections::BTreeMap;
@@ -28,10 +28,11 @@ impl ServiceDuties {
     ///
     /// `is_working` says that the run is in its work phase, where not every failure counts.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
-        let access = Access::new(claim.reads.contains(&attempt.f));
+        let access = Access::new(claim.functions.reads.contains(&attempt.f));
         let only_reads = attempt.only_reads(claim);
         let is_redirect = attempt.was_redirected();
-        let is_outage = self.shows_outage(attempt, access, only_reads, is_redirect);
+        let is_unconditional = only_reads || claim.functions.unconditional.contains(&attempt.f);
+        let is_outage = self.shows_outage(attempt, access, is_unconditional, is_redirect);
         self.add_for_nodes(attempt, access, is_outage, is_working, claim);
         self.add_for_cluster(attempt, access, is_outage, is_working, claim);
     }
@@ -110,7 +111,7 @@ impl ServiceDuties {
         let service = if is_change { Service::Change } else { Service::Anywhere(Access::Read) };
         if attempt.is_ok() {
             self.relapses.succeed(service, attempt, claim);
-        } else if is_cluster_outage && !claim.subscriptions.contains(&attempt.f) {
+        } else if is_cluster_outage && !claim.functions.subscriptions.contains(&attempt.f) {
             self.relapses.fail(service, attempt, is_working, claim.limit);
         }
     }
@@ -121,14 +122,14 @@ impl ServiceDuties {
         &self,
         attempt: &Attempt<'_>,
         access: Access,
-        only_reads: bool,
+        is_unconditional: bool,
         is_redirect: bool,
     ) -> bool {
         // A conditional change may rightly fail, but not with an error that is already in this node's streak of failures.
         let streak =
             attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
         let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
-        let must_succeed = only_reads || is_known_error || UNCONDITIONAL.contains(&attempt.f);
+        let must_succeed = is_unconditional || is_known_error;
         let is_refused = must_succeed && is_refusal(attempt.error) && !is_redirect;
         (attempt.kind == Kind::Info && !is_redirect) || is_refused
     }

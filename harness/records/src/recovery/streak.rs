@@ -8,9 +8,6 @@ use std::time::Duration;
 
 /// The prefix of the error codes of operations that were not sent, because the client program was not ready.
 const NOT_SENT: &str = "client-not-";
-/// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
-pub(super) const UNCONDITIONAL: [&str; 10] =
-    ["write", "put", "append", "txn", "add", "enqueue", "send", "broadcast", "generate", "echo"];
 /// A pause between two attempts may take at most one part in this many of the limit.
 const PAUSES_PER_LIMIT: u32 = 3;
 /// With pauses between them, fewer failures are taken for chance.
@@ -87,19 +84,19 @@ impl Attempt<'_> {
 
     /// Returns whether this is a read or a read-only transaction.
     pub(super) fn only_reads(&self, claim: &Claim) -> bool {
-        claim.reads.contains(&self.f)
+        claim.functions.reads.contains(&self.f)
             || self.steps().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"))
     }
 
     /// Returns whether the operation may change the state.
     pub fn is_change(&self, claim: &Claim) -> bool {
-        !self.only_reads(claim) && !claim.subscriptions.contains(&self.f)
+        !self.only_reads(claim) && !claim.functions.subscriptions.contains(&self.f)
     }
 
     /// Returns whether no state of the data keeps the operation from succeeding at once.
     pub fn must_succeed(&self, claim: &Claim) -> bool {
-        !claim.subscriptions.contains(&self.f)
-            && (self.only_reads(claim) || UNCONDITIONAL.contains(&self.f))
+        !claim.functions.subscriptions.contains(&self.f)
+            && (self.only_reads(claim) || claim.functions.unconditional.contains(&self.f))
     }
 
     /// Returns whether the node that was asked has failed to serve, whatever the data is. A redirect counts.
@@ -108,7 +105,8 @@ impl Attempt<'_> {
             return false;
         }
         let is_refused = self.must_succeed(claim) && is_refusal(self.error);
-        let has_timed_out = self.kind == Kind::Info && !claim.subscriptions.contains(&self.f);
+        let has_timed_out =
+            self.kind == Kind::Info && !claim.functions.subscriptions.contains(&self.f);
         is_refused || has_timed_out || self.was_redirected()
     }
 }

@@ -4,8 +4,7 @@
 //! Nothing here is a verdict: for a correct system, the wait ends when the key is served.
 
 use super::super::keys::keys_of;
-use super::super::streak::UNCONDITIONAL;
-use super::super::{Attempt, Refusals, is_long_pause, time_between};
+use super::super::{Attempt, Claim, Refusals, is_long_pause, time_between};
 use history::Nanos;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,7 +56,7 @@ impl Refused {
 
 impl Locks {
     /// `is_calm` says that no fault was in effect during the attempt.
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_calm: bool) {
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_calm: bool, claim: &Claim) {
         self.calm_attempts += u64::from(is_calm);
         if attempt.is_ok() && !self.refused.is_empty() {
             for key in keys_of(attempt) {
@@ -67,7 +66,8 @@ impl Locks {
         }
 
         // Other functions, such as an acquire, may rightly be refused for ever.
-        let must_succeed = attempt.f == "read" || UNCONDITIONAL.contains(&attempt.f);
+        let must_succeed =
+            attempt.f == "read" || claim.functions.unconditional.contains(&attempt.f);
         if attempt.is_ok()
             || !must_succeed
             || Refusals::of_error(attempt.error) != Some(Refusals::OfData)

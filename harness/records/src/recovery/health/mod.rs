@@ -82,8 +82,8 @@ impl Health {
         self.statuses.extend(progress.map(|progress| (node, progress)));
     }
 
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool) {
-        self.locks.add(attempt, is_in_period);
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool, claim: &Claim) {
+        self.locks.add(attempt, is_in_period, claim);
         if attempt.is_ok() {
             *self.served.entry(Access::new(attempt.f == "read")).or_default() |= is_in_period;
         }

@@ -6,7 +6,7 @@ use super::is_ok;
 use crate::causes::busy_machine::RATE_ADVICE;
 use crate::evidence::facts::{Facts, completed};
 use history::{Operation, Outcome};
-use records::recovery::{NULL_IF_IDLE, is_redirect};
+use records::recovery::is_redirect;
 use records::values::text::label;
 use std::collections::BTreeMap;
 
@@ -115,7 +115,9 @@ fn without_effect(facts: &Facts<'_>, f: &str, calls: &[&Operation]) -> Option<St
 /// Returns whether the call succeeded, and did not answer that it had done nothing.
 fn has_effect(facts: &Facts<'_>, call: &Operation) -> bool {
     let is_null = matches!(&call.outcome, Outcome::Ok { value, .. } if value.is_null());
-    let is_idle = facts.effects.is_none() && is_null && NULL_IF_IDLE.contains(&call.f.as_str());
+    let is_idle = facts.effects.is_none()
+        && is_null
+        && facts.properties().null_if_idle.contains(&call.f.as_str());
     is_ok(call) && !is_idle && !facts.changed_nothing(call)
 }
 

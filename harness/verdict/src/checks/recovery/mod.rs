@@ -140,8 +140,7 @@ fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> C
             [] => vec![(1..=facts.nodes).map(NodeId).collect()],
             _ => kinds.iter().map(|profile| profile.kind.nodes.clone()).collect(),
         },
-        reads: properties.reads,
-        subscriptions: properties.subscriptions,
+        functions: *properties,
         waiting: facts.effects.map(|effects| effects.waiting.clone()),
         // Client programs may follow redirects. Runs of old releases (`lacks_opening`) do not say which node was asked.
         may_redirect: !facts.own_clients && !facts.lacks_opening(),
