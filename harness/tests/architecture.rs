@@ -228,7 +228,7 @@ const OWN_WRITERS: &[&str] = &[
     "harness/report/src/commands/report.rs",
     "harness/verdict/src/judging/certificate.rs",
     "harness/verdict/src/judging/crash_states.rs",
-    "harness/verdict/src/judging/mod.rs",
+    "harness/verdict/src/judging/stored.rs",
     "harness/src/exact/archive.rs",
     "harness/src/campaigns/nights/journal.rs",
     "harness/src/campaigns/nights/merge.rs",

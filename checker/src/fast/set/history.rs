@@ -31,9 +31,9 @@ pub(super) struct SetCall {
 pub(super) struct SetHistory {
     pub(super) calls: Vec<SetCall>,
     /// For each element, whether it is in the set initially.
-    pub(super) initial: Vec<bool>,
+    pub initial: Vec<bool>,
     /// For each read, its index in `calls`.
-    pub(super) reads: Vec<u32>,
+    pub reads: Vec<u32>,
     /// For each read, the elements it shows, in ascending order.
     shown: Vec<Vec<u32>>,
 }

@@ -15,6 +15,7 @@
 //!
 //! | files | what they add to the loop |
 //! |---|---|
+//! | `requests`, `effects` | what goes into the core, and what comes out of it |
 //! | `timers`, `clock` | the core's timers, and the clocks for its lease |
 //! | `snapshots` | writing, sending and restoring snapshots |
 //! | `leases`, `watches` | the expiry of clients' leases, and watches that wait for changes |
@@ -28,12 +29,14 @@
 
 pub(super) mod backups;
 mod clock;
+mod effects;
 pub(super) mod hard_states;
 pub(super) mod leases;
 pub(super) mod members;
 mod notices;
 pub(super) mod pending;
 pub(super) mod relays;
+mod requests;
 pub(super) mod responder;
 pub(super) mod shards;
 pub(super) mod snapshots;
@@ -46,7 +49,7 @@ pub(super) mod watches;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -55,19 +58,16 @@ use tokio::time::{Instant, sleep_until};
 use crate::advice::MAKE_SPACE;
 use crate::bug::{Bug, LayerBug, Mark};
 use crate::bug_counters::BugCounters;
-use crate::kv::{Action, Answer};
 use crate::log::{info, warning};
 use crate::node::NodeError;
 use crate::node::admission::Admission;
 use crate::node::metrics::{LeaderChanges, Sample};
 use crate::node::notices::Notice;
-use crate::node::reply::{
-    PendingRequest, Query, Reply, ReplyBody, RequestKind, STOPPING, not_applied,
-};
+use crate::node::reply::PendingRequest;
 use crate::node::shards::view::MapLink;
 use crate::node::transport::Transport;
-use crate::proto::{Error, ListMembersResponse, ReadKind, Reason, StatusResponse};
-use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
+use crate::proto::{ListMembersResponse, StatusResponse};
+use crate::raft::{Body, Effect, Event, Message, Raft, Role};
 use crate::wal::{Progress, Wal};
 use backups::BackupInput;
 use hard_states::HardStates;
@@ -327,215 +327,6 @@ impl Driver {
             info!("there is space on the disk again: writes are accepted");
         }
         self.disk_full = full;
-    }
-
-    /// Returns the error for a request that this node cannot take now. On a full disk, a leader
-    /// rejects requests that append a log entry, because it might never be able to write the entry.
-    fn refusal(&self, kind: &RequestKind) -> Option<Error> {
-        let is_written = matches!(kind, RequestKind::Command(_) | RequestKind::Change(_));
-        if self.responder.is_full() || self.wal.waiting() > WAL_BACKLOG_MAX {
-            Some(not_applied(Reason::Overloaded, "too many requests are waiting"))
-        } else if self.shutdown != Shutdown::NotRequested {
-            Some(not_applied(Reason::Stopping, STOPPING))
-        } else if self.disk_full && is_written && self.role == Role::Leader {
-            Some(not_applied(Reason::DiskFull, "the disk of this node is full"))
-        } else {
-            None
-        }
-    }
-
-    /// Answers the requests that are refused or served locally, and passes the others to the Raft
-    /// core. Proposals, reads and lease reads each go in one batch. `responder` keeps a waiting
-    /// request under a tag.
-    fn submit_requests(&mut self, requests: &mut Vec<PendingRequest>) -> Result<(), NodeError> {
-        let mut reads = Vec::new();
-        let mut lease_reads = Vec::new();
-        let mut proposals = Vec::new();
-
-        for mut request in requests.drain(..) {
-            let term = self.raft.term();
-            let refusal = self.refusal(&request.kind);
-            if let Some(error) = refusal.or_else(|| self.refusal_for_shards(&request.kind)) {
-                request.reply.send(Reply::error(term, error));
-                continue;
-            }
-
-            // `decide_early`, `reads_range_locally` and `skips_write` act only for deliberate
-            // bugs.
-            self.decide_early(&mut request.kind);
-            match &request.kind {
-                RequestKind::StaleRead(query) => {
-                    request.reply.send(self.responder.read(query, ReadKind::Stale, term));
-                }
-                RequestKind::Read(query @ Query::Range(_)) if self.reads_range_locally() => {
-                    request.reply.send(self.responder.read(query, ReadKind::Index, term));
-                }
-                RequestKind::Change(change) => {
-                    let change = change.clone();
-                    let tag = self.responder.add(request);
-                    self.step(Event::Change { tag, change })?;
-                }
-                RequestKind::Transfer(to) => {
-                    let to = *to;
-                    let tag = self.responder.add(request);
-                    self.step(Event::Transfer { tag, to })?;
-                }
-                RequestKind::Read(_) => reads.push(self.responder.add(request)),
-                RequestKind::LeaseRead(_) => lease_reads.push(self.responder.add(request)),
-                RequestKind::Command(command) if self.skips_write(&command.action) => {
-                    request.reply.send(Reply::new(term, ReplyBody::Answer(Answer::Done)));
-                }
-                RequestKind::Command(command) => {
-                    let command = command.encode();
-                    proposals.push(Proposal { tag: self.responder.add(request), command });
-                }
-            }
-        }
-
-        if !proposals.is_empty() {
-            self.step(Event::Propose(proposals))?;
-        }
-        self.submit_reads(reads, lease_reads)
-    }
-
-    /// Passes the tags of waiting reads to the Raft core, unless this node serves them as a learner.
-    fn submit_reads(&mut self, reads: Vec<u64>, lease_reads: Vec<u64>) -> Result<(), NodeError> {
-        if reads.len() + lease_reads.len() > 0
-            && let Some(leader) = self.leader_of_learner()
-        {
-            self.read_on_learner([reads, lease_reads].concat(), leader);
-            return Ok(());
-        }
-        if !reads.is_empty() {
-            self.step(Event::Read(reads))?;
-        }
-        if !lease_reads.is_empty() {
-            self.step(Event::ReadByLease(lease_reads))?;
-        }
-        Ok(())
-    }
-
-    /// Implements the bugs `cas-at-leader` and `transaction-at-leader`: the leader checks the
-    /// conditions of a command when the request arrives, and not when the entry is applied.
-    fn decide_early(&mut self, kind: &mut RequestKind) {
-        let bugs = self.responder.bugs;
-        if bugs.is_empty() || self.role != Role::Leader {
-            return;
-        }
-        let RequestKind::Command(command) = kind else { return };
-        match &mut command.action {
-            Action::Cas { key, from, decided, .. } if bugs.has(Bug::CasAtLeader) => {
-                *decided = self.responder.store.matches(key, from.as_ref());
-                self.reach(Bug::CasAtLeader, /* is_triggered */ false);
-            }
-            Action::Transaction { transaction, decided }
-                if bugs.has(Bug::TransactionAtLeader) && !transaction.conditions.is_empty() =>
-            {
-                *decided = Some(self.responder.store.satisfies(&transaction.conditions));
-            }
-            _ => {}
-        }
-    }
-
-    /// Implements the bug `range-from-any-node`: ranges are read locally, bypassing Raft.
-    fn reads_range_locally(&mut self) -> bool {
-        if !self.responder.bugs.has(Bug::RangeFromAnyNode) {
-            return false;
-        }
-        self.reach(Bug::RangeFromAnyNode, self.role != Role::Leader);
-        true
-    }
-
-    /// Implements the bug `skip-unchanged-write`: a leader does not log a write of the value that
-    /// it has applied. The leader cannot know whether that value is stale, so every skipped write
-    /// counts as triggered.
-    fn skips_write(&mut self, action: &Action) -> bool {
-        let bug = LayerBug::SkipUnchangedWrite;
-        if !self.responder.bugs.has_layer(bug) || self.role != Role::Leader {
-            return false;
-        }
-        let Action::Write { key, value } = action else { return false };
-        let stored = self.responder.store.get(key);
-        let is_unchanged = stored.is_some_and(|old| old.value == *value && old.lease == 0);
-        self.reach_layer(bug, is_unchanged);
-        is_unchanged
-    }
-
-    fn step(&mut self, event: Event) -> Result<(), NodeError> {
-        if self.raft.keeps_leases() {
-            // Read the clock after the event arrived: a lease must still be valid at that point.
-            self.raft.set_clock(clock::now());
-        }
-        self.raft.step(event, &mut self.effects);
-        self.carry_out()
-    }
-
-    /// Carries out the effects that the Raft core has returned.
-    fn carry_out(&mut self) -> Result<(), NodeError> {
-        let mut effects = std::mem::take(&mut self.effects);
-        let term = self.raft.term();
-        for effect in effects.drain(..) {
-            self.log_effect(&effect);
-            let Some(effect) = self.relays.intercept(effect) else { continue };
-            match effect {
-                Effect::SetTimer(timer) => self.timers.set(timer, Instant::now()),
-                Effect::StopTimer(timer) => self.timers.stop(timer),
-                Effect::Persist(batch) => {
-                    self.hard_states.write(&batch);
-                    self.counters.truncations += u64::from(batch.truncate_from.is_some());
-                    self.wal.append(batch).map_err(|e| NodeError::Storage(e.to_string()))?;
-                }
-                Effect::Send(message) => self.transport.send(message),
-                Effect::Membership(configuration) => {
-                    self.admission.identities().set_configuration(&configuration);
-                    self.transport.set_configuration(&configuration);
-                }
-                Effect::Role { role, term, leader } => {
-                    self.counters.leader_changes.observe(term, leader);
-                    self.role_changed(role, term);
-                }
-                Effect::Mark(bug, mark) => self.mark(bug, mark),
-                Effect::SendSnapshot { to, snapshot } => self.snapshots.send(to, term, &snapshot),
-                Effect::Forgotten(entries) => self.snapshots.free(entries),
-                Effect::Restore(snapshot) => self.restore(&snapshot),
-                // The transfer of leadership before a shutdown is over, whether or not it
-                // succeeded.
-                Effect::TransferEnded { tag: SHUTDOWN_TAG, .. }
-                | Effect::Rejected { tag: SHUTDOWN_TAG, .. } => self.shutdown = Shutdown::Done,
-                Effect::TransferEnded { tag, moved: true } => {
-                    self.responder.leadership_moved(tag, self.raft.leader(), term);
-                }
-                other => {
-                    if let Effect::Apply(entries) = &other {
-                        self.snapshots.count(entries);
-                    }
-                    self.responder.carry_out(other, term);
-                }
-            }
-        }
-
-        // Put the emptied vector back, to reuse its allocation.
-        self.effects = effects;
-        for (bug, mark) in self.responder.store.take_marks() {
-            self.mark(bug, mark);
-        }
-        while let Some((bug, is_triggered)) = self.responder.marks.pop() {
-            self.reach_layer(bug, is_triggered);
-        }
-        Ok(())
-    }
-
-    fn role_changed(&mut self, role: Role, term: u64) {
-        self.term.store(term, Ordering::Relaxed);
-        self.admission.set_role(role, term);
-        // A candidate that campaigns again has seen its election end without a leader.
-        let campaigns = matches!(role, Role::PreCandidate | Role::Candidate);
-        self.counters.leaderless_elections += u64::from(self.role == Role::Candidate && campaigns);
-        if self.role == Role::Leader && role != Role::Leader {
-            self.responder.lose_leadership(term);
-            self.leases.stop();
-        }
-        self.role = role;
     }
 
     /// Counts that the code of a bug ran, and whether a correct node would have decided otherwise.

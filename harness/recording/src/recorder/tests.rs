@@ -4,6 +4,7 @@ use super::*;
 use serde_json::json;
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::sync::Arc;
+use workloads::Invocation;
 
 fn header() -> Header {
     serde_json::from_value(json!({"history": 1, "workload": "kv"})).unwrap()

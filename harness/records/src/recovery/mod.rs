@@ -18,7 +18,10 @@
 //! they only refused (`refusals`). A duty that the next fault cuts short proves nothing.
 //!
 //! `failover` says what a system claims for the time of a fault. The state machine does not judge that time.
+//!
+//! `delays` lists the duties, and finds those that were late.
 
+mod delays;
 mod failover;
 mod functions;
 mod health;
@@ -33,6 +36,7 @@ mod shards;
 mod streak;
 mod waits;
 
+pub use delays::{Delay, Duty, Service};
 pub use functions::{Function, LEAST_EXPLAINED};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
@@ -62,8 +66,6 @@ use workloads::Properties;
 const CLIENTS_PER_LIMIT: u32 = 10;
 /// The same during a fault, where many correct systems are silent for a while.
 const CLIENTS_PER_SILENCE: u32 = 5;
-/// Under load, a lock may be released late. Refusals that last for so many times the limit are the system's own.
-const LIMITS_OF_REFUSALS: u32 = 2;
 /// The id under which the restart of a stuck cluster is active. It disturbs the cluster as a fault does.
 const CURE: u64 = u64::MAX;
 
@@ -128,46 +130,6 @@ pub enum RecoveryState {
     Overdue,
 }
 
-/// Something that must happen within the recovery limit.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Duty {
-    Serve(Service),
-    /// A service that has worked in this calm period must work again.
-    KeepServing(Service),
-    Key(Vec<String>, Access),
-    Function {
-        function: Function,
-        is_explained: bool,
-    },
-    CatchUp {
-        node: NodeId,
-        index: u64,
-        target: u64,
-    },
-    Rejoin(NodeId, Deficit),
-    Replace(NodeId),
-    Shard(ShardDuty),
-}
-
-/// A kind of operation that must succeed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Service {
-    Through(NodeId, Access),
-    /// If nodes redirect their clients, some node must really serve.
-    Anywhere(Access),
-    /// A replica may serve only watches and read-only transactions, so some node must accept a change.
-    Change,
-    /// The same, counting refusals that may be right, such as conflicts. A delay is therefore no proof.
-    ConditionalChange,
-}
-
-impl Service {
-    /// Returns the node that must serve, or `None` if any will do.
-    pub fn node(self) -> Option<NodeId> {
-        if let Self::Through(node, _) = self { Some(node) } else { None }
-    }
-}
-
 /// A time without faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CalmPeriod {
@@ -176,54 +138,6 @@ pub struct CalmPeriod {
     pub to: Option<Nanos>,
     /// The id of the fault that precedes the period. `None` before the first fault.
     pub after: Option<u64>,
-}
-
-/// A duty that took at least the limit by the clock. Lost time may excuse it.
-#[derive(Clone, Debug)]
-pub struct Delay {
-    pub duty: Duty,
-    pub wait: Wait,
-    /// The attempts of clients, if the duty is to serve them.
-    pub attempts: Option<Streak>,
-}
-
-impl Delay {
-    pub fn is_doubtful(&self) -> bool {
-        self.doubt().is_some()
-            || matches!(self.duty, Duty::Rejoin(_, deficit) if deficit.is_doubtful())
-    }
-
-    /// Returns whether the wait might have stayed within `limit` on an idle machine.
-    pub fn is_excused_by(&self, lost: &LostTime, limit: Duration) -> bool {
-        let is_refused_for_good = self.refusals() == Some(Refusals::OfData)
-            && !self.wait.has_ended
-            && self.wait.length() >= limit.saturating_mul(LIMITS_OF_REFUSALS);
-        !is_refused_for_good && lost.explains(self.wait, limit)
-    }
-
-    /// Returns why the nodes refused the attempts, if they did little else.
-    pub fn refusals(&self) -> Option<Refusals> {
-        Refusals::of(&self.attempts.as_ref()?.errors)
-    }
-
-    /// Returns why the attempts do not prove the delay, as the end of a sentence.
-    pub fn doubt(&self) -> Option<&'static str> {
-        let streak = self.attempts.as_ref()?;
-        let is_explained = matches!(self.duty, Duty::Function { is_explained: true, .. });
-        // A wait other than the streak's own is the span of failures with pauses between them.
-        let is_scattered = streak.wait() != self.wait;
-        if is_explained || streak.errors.contains_key(DECLINED) {
-            Some("; but a healthy system may answer so")
-        } else if streak.errors.keys().any(|error| workloads::wrong_answer(error).is_some()) {
-            Some("; but the client did not understand the answers")
-        } else if self.duty == Duty::Serve(Service::ConditionalChange) || is_scattered {
-            Some("; but too few attempts had to succeed; try a higher `--rate`")
-        } else if streak.may_be_dead_connection() {
-            Some("; but the first retry succeeded, so only a connection may have hung")
-        } else {
-            None
-        }
-    }
 }
 
 /// The state machine. Inputs must come in the order of their times.
@@ -450,60 +364,11 @@ impl Recovery {
         Some(Vec::from_iter(BTreeSet::from_iter(nodes)))
     }
 
-    /// Returns whether the system has missed its stated limit in any period.
-    pub fn has_missed_limit(&self) -> bool {
-        let earlier = self.earlier.iter().flat_map(|(_, delays)| delays);
-        earlier.chain(&self.delays_so_far()).any(|delay| self.is_proven(delay))
-    }
-
-    /// Returns whether a duty has taken the limit, stated or not, and is still open.
-    pub fn has_open_delay(&self) -> bool {
-        self.delays_so_far().iter().any(|delay| !delay.wait.has_ended && !delay.is_doubtful())
-    }
-
     /// Returns whether a node is down because it has crashed or did not start again.
     pub fn has_lost_node(&self) -> bool {
         self.down
             .values()
             .any(|cause| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady))
-    }
-
-    /// Returns whether no further measurement of lost time can excuse the delay.
-    fn is_proven(&self, delay: &Delay) -> bool {
-        let wait = delay.wait;
-        self.claim.is_stated
-            && !delay.is_doubtful()
-            && self.lost.has_expired(wait.from, wait.to, self.claim.limit)
-            && !delay.is_excused_by(&self.lost, self.claim.limit)
-    }
-
-    /// Returns the delays of the current period while the run goes on.
-    fn delays_so_far(&self) -> Vec<Delay> {
-        let has_run_ended = false;
-        self.delays(has_run_ended)
-    }
-
-    /// Returns the delays of the current period. A cause comes before its effects.
-    pub fn delays(&self, has_run_ended: bool) -> Vec<Delay> {
-        // A node that is down may rightly take its keys with it.
-        let is_whole = self.down.is_empty();
-        let mut delays = if is_whole { self.shards.delays() } else { Vec::new() };
-        delays.extend(self.given_up.iter().cloned());
-        delays.extend(self.services().filter_map(|(service, streak)| {
-            let wait = streak.long_wait(self.claim.limit)?;
-            Some(Delay { wait, ..streak.delay(Duty::Serve(service)) })
-        }));
-        let stuck_key = self.keys.longest_delay(self.claim.limit, has_run_ended);
-        // Clients that all ask for one stuck key see a relapse too.
-        if stuck_key.is_none() {
-            delays.extend(self.service.relapses.delays(self.claim.limit));
-        }
-        if is_whole {
-            delays.extend(stuck_key);
-            delays.extend(self.functions.delays(&self.claim));
-        }
-        delays.extend(self.replicas.delays());
-        delays
     }
 
     /// Returns the functions that must be tried again before they can be judged.
@@ -532,11 +397,6 @@ impl Recovery {
     /// leader. `None` if no fault is in effect, or if no silence can break a claim.
     pub fn client_patience_in_fault(&self) -> Option<Duration> {
         (self.claim.is_stated && !self.is_healed()).then(|| self.claim.limit / CLIENTS_PER_SILENCE)
-    }
-
-    /// Returns the periods that have ended with delays.
-    pub fn earlier_delays(&self) -> &[(CalmPeriod, Vec<Delay>)] {
-        &self.earlier
     }
 
     /// Returns what clients have asked of the running nodes since the last heal.

@@ -1,6 +1,7 @@
 //! Tests of how a system is loaded from its file, checked and stopped.
 
 use super::*;
+use std::net::SocketAddr;
 
 #[test]
 fn a_file_is_told_from_a_name() {

@@ -6,6 +6,8 @@
 //!
 //! If the harness was killed, the folder is judged by what it contains. Complete lines count, and a torn last line
 //! does not. `inventory` finds the files that were damaged later.
+//!
+//! `workload` judges the history, and `stored` writes and reads the results.
 
 pub mod certificate;
 pub mod crash_states;
@@ -21,47 +23,44 @@ mod model;
 mod open;
 mod readings;
 pub mod shortfall;
+mod stored;
 mod streamed;
+mod workload;
 
 pub use figures::counts;
 pub use input::{is_native, name as input_name};
 pub use limited::ReadLimits;
-pub use load::recorded_directory;
-pub use load::{CheckInput, original_directory, read_cluster_events, read_plan};
+pub use load::{
+    CheckInput, original_directory, read_cluster_events, read_plan, recorded_directory,
+};
 pub use locate::locate;
 pub use memory::resident as resident_bytes;
-pub use model::model_flag;
-pub use model::try_model;
+pub use model::{model_flag, try_model};
 pub use open::STDIN;
+pub use stored::{
+    read_comparable_verdict, read_failures, read_verdict, save, write_counterexample,
+};
 
-use super::checks::coverage;
-use super::checks::power::note_unseen_answers;
+use super::annotations;
+use super::checks::{self, coverage};
 use super::evidence::Evidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
-use super::failures::Finding;
-use super::{annotations, checks, migrate};
-use crate::{Check, CheckName, Doubt, OutcomeCounts, Seconds, Verdict, VerdictDocument, Violation};
+use crate::{Check, CheckName, Doubt, Seconds, VerdictDocument};
 use checker::{Halt, Limits, Order};
-use faults::disk::Confined;
-use figures::{harness_facts, seconds};
+use figures::harness_facts;
 use history::{FieldName, Format, Header, History};
-use records::plan::{self, OwnWorkload};
+use records::plan::OwnWorkload;
 use records::values::duration;
 use records::values::exit::Failure;
-use records::{self, Observed, RunFolder, write_json};
+use records::{self, Observed, RunFolder};
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use workloads::{DecodeError, ExternalModel, JudgeOptions, Workload};
-
-/// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
-/// starting the thread would take longer than counting.
-const MANY_OPERATIONS: usize = 100_000;
+use workload::{WorkloadResult, check_workload, find_workload, judge_workload, own_workload};
+use workloads::{ExternalModel, JudgeOptions};
 
 /// The options for judging a run or history.
 #[derive(Clone, Debug)]
@@ -253,76 +252,6 @@ pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
     VerdictDocument::of(run, vec![Check::doubted(CheckName::Run, doubt)])
 }
 
-/// Writes the verdict, its counterexample and the inventory to the run folder. If there is no counterexample, removes
-/// any that an earlier verdict left.
-///
-/// # Errors
-/// When a file cannot be written.
-pub fn save(
-    folder: &RunFolder,
-    recorded: &CheckInput,
-    document: &VerdictDocument,
-) -> Result<(), Failure> {
-    let path = folder.counterexample();
-    let written =
-        match document.violations().next().filter(|violation| !violation.operations.is_empty()) {
-            Some(violation) => Confined::entry(&path).create().and_then(|file| {
-                let workload = own_workload(recorded);
-                write_counterexample_of(file, workload, &recorded.history, violation)
-            }),
-            None => Confined::entry(&path).remove(),
-        };
-    written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
-    if recorded.further.damage.is_empty() && !recorded.further.inventory.is_empty() {
-        records::inventory::write(folder, recorded.further.inventory.clone())?;
-    }
-    write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))
-}
-
-/// Writes the operations of a violation as a history. If earlier operations are left out, the
-/// history starts with the state after them.
-pub fn write_counterexample(
-    file: impl io::Write,
-    history: &History,
-    violation: &Violation,
-) -> io::Result<()> {
-    write_counterexample_of(file, None, history, violation)
-}
-
-/// Writes the operations of a violation as a history of their own. `workload` replaces the one that the history
-/// names.
-///
-/// The workload may supply the excerpt. Otherwise, if the proof leaves out earlier operations, the header records the
-/// state that they led to.
-fn write_counterexample_of(
-    file: impl io::Write,
-    workload: Option<&dyn Workload>,
-    history: &History,
-    violation: &Violation,
-) -> io::Result<()> {
-    let operations = violation.operations.iter().map(|row| row.operation).collect();
-    let workload = workload.or_else(|| workloads::by_name(&history.header.workload));
-    if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
-        // A difference rests on more than the operations that are shown, such as the times of faults.
-        if part.header.workload == workloads::api::NAME {
-            let mut writer = history::Writer::new(file, &part.header)?;
-            part.events().iter().try_for_each(|event| writer.append(event))?;
-            return writer.flush();
-        }
-        return history::write_counterexample(file, &part, &operations).map(drop);
-    }
-
-    let Some(earlier) = &violation.earlier else {
-        return history::write_counterexample(file, history, &operations).map(drop);
-    };
-    let earlier = checker::Earlier { operations: earlier.operations, state: earlier.state.clone() };
-    let header =
-        workloads::counterexample_header(&history.header, violation.key.as_deref(), &earlier);
-    let part = History::from_events(header, history.select(&operations), history.order);
-    let part = part.map_err(io::Error::other)?;
-    history::write_counterexample(file, &part, &operations).map(drop)
-}
-
 /// Judges the contents of a run or history.
 ///
 /// # Errors
@@ -387,129 +316,6 @@ fn judge_since(
     Ok((document, orders))
 }
 
-/// The result of the workload's own check, and the figures of the history.
-struct WorkloadResult {
-    /// `None` if the run had only programs.
-    check: Option<Check>,
-    orders: Vec<Order>,
-    /// The check `planted`, if it was asked for and the history is valid.
-    planted: Option<Check>,
-    counts: BTreeMap<String, OutcomeCounts>,
-    seconds: Seconds,
-}
-
-/// Runs the workload's own check, and counts the operations meanwhile. The time limit counts from `since`.
-fn judge_workload(
-    workload: &'static dyn Workload,
-    recorded: &CheckInput,
-    facts: Facts<'_>,
-    options: &CheckOptions,
-    since: Instant,
-) -> Result<WorkloadResult, Failure> {
-    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
-    let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
-    let observations = &records::Observation::of_kind(facts.observations, main_kind);
-    let main_facts = Facts { observations, ..facts };
-
-    let search = || {
-        has_operations
-            .then(|| check_workload(workload, &main_facts, options, since, &recorded.name))
-    };
-    let count = || (counts(&facts.history.operations), seconds(&facts));
-    // A second thread pays off only for a long history.
-    let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
-        (search(), count())
-    } else {
-        std::thread::scope(|scope| {
-            let counting = scope.spawn(count);
-            (search(), counting.join().expect("to count cannot panic"))
-        })
-    };
-
-    let Some((mut check, orders)) = judged.transpose()? else {
-        return Ok(WorkloadResult {
-            check: None,
-            orders: Vec::new(),
-            planted: None,
-            counts,
-            seconds,
-        });
-    };
-
-    readings::review(&mut check, recorded, options);
-    model::review(&mut check, recorded, options);
-    // `--prove` plants violations in a valid history, to see whether the check finds them.
-    let planted = (options.prove && check.verdict() == Verdict::Valid).then(|| {
-        let stop = stop(options, Instant::now());
-        crate::planted(workload, facts.history, &judge_options(options, &stop))
-    });
-
-    check.warnings.extend(checks::power::unsuccessful(&facts, &counts));
-    note_unseen_answers(&mut check, workload.properties().needed_answers, &facts);
-    Ok(WorkloadResult { check: Some(check), orders, planted, counts, seconds })
-}
-
-/// Returns the workload of a run, if it is not a built-in one.
-fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
-    let plan = recorded.plan.as_ref()?;
-    let is_unlisted = workloads::by_name(&plan.workload).is_none();
-    match plan.own_workload.of_test {
-        Some(workload) => Some(workload),
-        None if is_unlisted => plan.workload(),
-        None => None,
-    }
-}
-
-/// Returns the workload to judge by: the model, or else the run's own workload, or else the one that `--workload` or
-/// the header names.
-fn find_workload(
-    recorded: &CheckInput,
-    options: &CheckOptions,
-) -> Result<&'static dyn Workload, Failure> {
-    if let Some(model) = recorded.model {
-        return Ok(model);
-    }
-    if let Some(workload) = own_workload(recorded) {
-        return Ok(workload);
-    }
-    let (name, place) = match &options.workload {
-        Some(name) => (name.as_str(), "--workload"),
-        None => (recorded.history.header.workload.as_str(), "the history's header"),
-    };
-    if name == ExternalModel::NAME {
-        return Err(model::missing(recorded));
-    }
-    let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
-    workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
-}
-
-/// Runs the workload's own check within the time and memory limits.
-fn check_workload(
-    workload: &dyn Workload,
-    facts: &Facts<'_>,
-    options: &CheckOptions,
-    since: Instant,
-    name: &str,
-) -> Result<(Check, Vec<Order>), Failure> {
-    plan::workload::check_model(workload, facts.history.header.consistency.as_deref())?;
-    let stop = stop(options, since);
-    let judged =
-        checks::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
-            stop_reason(options)
-        });
-    judged.map_err(|error| match &error {
-        DecodeError::Operation { operation, .. } => {
-            let line = input::line_of_operation(Path::new(name), &ReadLimits::new(options), *operation);
-            let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
-            Failure::usage(format!("{name}: {error}{line}")).hint(match workload.name() {
-                ExternalModel::NAME => "the model must list it under `operations`".to_owned(),
-                name => format!("it was read as workload `{name}`; name another with `--workload`, or pass `--model`"),
-            })
-        }
-        DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
-    })
-}
-
 /// Returns a function that says whether the time limit has passed or the check was cancelled.
 fn stop(options: &CheckOptions, since: Instant) -> impl Fn() -> bool + Sync + '_ {
     let deadline = since.checked_add(options.budget);
@@ -544,31 +350,6 @@ fn judge_options<'a>(
 #[must_use]
 pub fn is_finished(folder: &RunFolder) -> bool {
     read_verdict(folder).is_some_and(|document| document.is_final())
-}
-
-/// Returns the verdict document in the folder, or `None` if it is missing or unreadable.
-#[must_use]
-pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
-    let bytes = std::fs::read(folder.verdict()).ok()?;
-    serde_json::from_slice(&bytes).ok().map(migrate::verdict)
-}
-
-/// Like [`read_verdict`], but judges the run again if its stored failures cannot be compared with those of other runs.
-pub fn read_comparable_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
-    let stored = read_verdict(folder)?;
-    if stored.verdict != Verdict::Valid
-        && !migrate::has_comparable_failures(&stored)
-        && let Ok(judged) = judge_folder(folder, &CheckOptions::default())
-        && judged.document.verdict == stored.verdict
-    {
-        return Some(judged.document);
-    }
-    Some(stored)
-}
-
-/// Returns the failures of a finished run.
-pub fn read_failures(folder: &RunFolder) -> Vec<Finding> {
-    read_comparable_verdict(folder).map(|document| document.failures).unwrap_or_default()
 }
 
 /// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system

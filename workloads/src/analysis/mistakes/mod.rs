@@ -12,18 +12,20 @@
 //! therefore taken from the verdict on the counterexample, not on the whole history. If the
 //! explanation names more operations, they are added and the counterexample is judged again
 //! ([`Explainer::explain_until_stable`]).
+//!
+//! `failures` finds failed operations with an effect, for which `writers` follows the values.
 
+mod failures;
 mod misplaced;
 mod missing_element;
 mod values;
+mod writers;
 
 pub(crate) use values::are_alike;
 
 use crate::analysis::judge::counterexample_header;
 use crate::decode::label;
-use crate::promise::{
-    self, answer_and_end, explain_failure, failed, find, may_be_misrecorded, precedes, truncated,
-};
+use crate::promise::{self, explain_failure, failed, find, may_be_misrecorded, truncated};
 use crate::rule::IMPOSSIBLE;
 use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
 use checker::{CheckResult, Limits, Verdict, Violation};
@@ -31,18 +33,11 @@ use history::{Header, History, Operation, Outcome, Process};
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, HashSet};
-use values::micros;
 
 /// How many violations to explain. Users only read the first few.
 const MAX_EXPLAINED: usize = 64;
 /// How many times a counterexample may change before giving up on a stable explanation.
 const MAX_ROUNDS: usize = 6;
-/// How many failed operations to try as the cause of a violation.
-const MAX_FAILURES: usize = 24;
-/// The largest number of failed operations that one explanation may name.
-const MAX_NAMED: usize = 2;
-/// The maximum length of a compare-and-set chain to follow back to the write of a value.
-const MAX_CHAIN: usize = 8;
 /// How many values per answer to look up writers for.
 const MAX_VALUES: usize = 16;
 /// A history with more operations than this gets at most [`MAX_SEARCHES`] searches for values.
@@ -292,235 +287,6 @@ impl Explainer<'_> {
             .into_iter()
             .take(MAX_VALUES)
             .find_map(|item| self.explain_misplaced(case, item))
-    }
-
-    /// Finds an operation that observed the effect of a compare-and-set that was recorded as
-    /// failed.
-    ///
-    /// Returns the advice and the index of that operation.
-    fn explain_visible_effect(
-        &self,
-        case: &BlockedOperation<'_>,
-    ) -> Option<(Vec<String>, Vec<u64>)> {
-        let written_values = self.written_values(case.operation);
-        let has_no_other_source = |peer: &&&Operation| {
-            let others = case.peers.iter().copied().filter(|other| other.index != peer.index);
-            let observer = BlockedOperation {
-                history: case.history,
-                operation: peer,
-                peers: others.collect(),
-            };
-            !precedes(peer, case.operation)
-                && self.unwritten_values(&observer).iter().any(|item| written_values.contains(item))
-        };
-        let needs_written_value = |peer: &&&Operation| {
-            self.required_values(peer).iter().any(|item| written_values.contains(item))
-        };
-
-        let witness = case
-            .peers
-            .iter()
-            .filter(needs_written_value)
-            .take(MAX_VALUES)
-            .find(has_no_other_source)?;
-
-        let mut advice = vec![format!(
-            "{} shows a value that only {} could have written.",
-            self.describe(case, witness),
-            self.describe(case, case.operation)
-        )];
-        advice.extend(explain_failure(case.operation));
-        Some((advice, vec![witness.index]))
-    }
-
-    /// Finds failed operations that explain the violation: if their outcomes are treated as unknown, the history is
-    /// valid.
-    fn failures<'a>(
-        &self,
-        case: &BlockedOperation<'a>,
-        violation: &Violation,
-    ) -> Vec<&'a Operation> {
-        let mut failures = self.candidate_failures(case);
-        let explains =
-            |failures: &[&Operation]| self.is_valid_if_unknown(case, violation, failures);
-        if failures.is_empty() || !explains(&failures) {
-            return Vec::new();
-        }
-
-        // Drop each failure without which the others still explain the violation, least likely first.
-        let mut place = 0;
-        while place < failures.len() {
-            let failure = failures.remove(place);
-            if failures.is_empty() || !explains(&failures) {
-                failures.insert(place, failure);
-                place += 1;
-            }
-        }
-
-        // An explanation that names too many failures is not given.
-        if failures.len() > MAX_NAMED {
-            failures.clear();
-        }
-        failures
-    }
-
-    /// Returns the failed changes that the blocked operation may have observed, with the most likely last.
-    fn candidate_failures<'a>(&self, case: &BlockedOperation<'a>) -> Vec<&'a Operation> {
-        let required_values = self.required_values(case.operation);
-        let is_needed = |failure: &Operation| {
-            self.written_values(failure).iter().any(|item| required_values.contains(item))
-        };
-        let may_change = |peer: &Operation| !self.properties.reads.contains(&peer.f.as_str());
-        let mut failures: Vec<&Operation> = case
-            .peers
-            .iter()
-            .copied()
-            .filter(|peer| failed(peer) && may_change(peer) && !precedes(case.operation, peer))
-            .collect();
-        let was_sent = |failure: &Operation| reason(failure) != "no-connection";
-        failures.sort_by_key(|failure| (is_needed(failure), was_sent(failure), failure.index));
-        failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
-        failures
-    }
-
-    /// Returns whether the counterexample becomes valid if the `failures` join it with unknown outcomes.
-    fn is_valid_if_unknown(
-        &self,
-        case: &BlockedOperation<'_>,
-        violation: &Violation,
-        failures: &[&Operation],
-    ) -> bool {
-        let mut operations: BTreeSet<u64> = violation.operations.iter().copied().collect();
-        operations.extend(failures.iter().flat_map(|failure| self.cas_dependencies(case, failure)));
-        let mut part = part(case.history, &operations);
-        part.operations.retain(|kept| failures.iter().all(|failure| failure.index != kept.index));
-        part.operations.extend(failures.iter().copied().cloned());
-        part.operations.sort_by_key(|operation| operation.index);
-        make_outcomes_unknown(&mut part.operations, failures);
-        self.verdict(&part) == Some(Verdict::Valid)
-    }
-
-    /// Returns the values that an operation requires but no operation wrote in time.
-    fn unwritten_values<'a>(&self, case: &BlockedOperation<'a>) -> Vec<WrittenValue<'a>> {
-        let mut required_values = self.required_values(case.operation);
-        let may_have_written =
-            |peer: &&&Operation| !failed(peer) && !precedes(case.operation, peer);
-        let written: HashSet<WrittenValue<'a>> = match required_values.is_empty() {
-            true => HashSet::new(),
-            false => case
-                .peers
-                .iter()
-                .filter(may_have_written)
-                .flat_map(|peer| self.written_values(peer))
-                .collect(),
-        };
-        required_values.retain(|item| !case.held_at_first(item) && !written.contains(item));
-        required_values
-    }
-
-    /// Returns the last operation that may have written a value before it was read.
-    fn last_writer<'a>(
-        &self,
-        case: &BlockedOperation<'a>,
-        item: &WrittenValue<'_>,
-    ) -> Option<&'a Operation> {
-        let may_have_written = |peer: &&&Operation| {
-            !failed(peer)
-                && !precedes(case.operation, peer)
-                && self.written_values(peer).contains(item)
-        };
-        case.peers.iter().rev().find(may_have_written).copied()
-    }
-
-    /// Finds the writers of the required values that no `kept` operation wrote. If a writer is a
-    /// compare-and-set, its dependencies are included.
-    fn missing_writers(&self, case: &BlockedOperation<'_>, kept: &BTreeSet<u64>) -> Vec<u64> {
-        let mut missing_writers = Vec::new();
-        for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {
-            let is_kept = |peer: &&Operation| kept.contains(&peer.index) && !failed(peer);
-            let mut kept_peers = case.peers.iter().copied().filter(is_kept);
-            if case.held_at_first(&item)
-                || kept_peers.any(|peer| self.written_values(peer).contains(&item))
-            {
-                continue;
-            }
-            if let Some(last_writer) = self.last_writer(case, &item) {
-                missing_writers.push(last_writer.index);
-                missing_writers.extend(self.cas_dependencies(case, last_writer));
-            }
-        }
-        missing_writers
-    }
-
-    /// Follows a chain of compare-and-sets backwards, and returns the writer of each expected
-    /// value.
-    fn cas_dependencies(&self, case: &BlockedOperation<'_>, operation: &Operation) -> Vec<u64> {
-        let mut cas_dependencies = Vec::new();
-        let mut next = operation;
-        while next.f == "cas" && cas_dependencies.len() < MAX_CHAIN {
-            let Some(from) = next.input.get(0).filter(|from| !from.is_null()) else { break };
-            let peers = case.peers.iter().copied().filter(|peer| peer.index < next.index);
-            let before =
-                BlockedOperation { history: case.history, operation: next, peers: peers.collect() };
-            let item = (None, from);
-            // The initial value needs no writer, so the chain ends here.
-            if before.held_at_first(&item) {
-                break;
-            }
-            let Some(last_writer) = self.last_writer(&before, &item) else { break };
-            cas_dependencies.push(last_writer.index);
-            next = last_writer;
-        }
-        cas_dependencies
-    }
-
-    /// Returns the values that an operation writes.
-    fn written_values<'a>(&self, operation: &'a Operation) -> Vec<WrittenValue<'a>> {
-        let input = &operation.input;
-        match operation.f.as_str() {
-            _ if !self.properties.shows_written_values => Vec::new(),
-            "write" | "add" | "enqueue" => vec![(None, input)],
-            "cas" => input.get(1).map(|to| (None, to)).into_iter().collect(),
-            // An append is `["append", list, value]`.
-            "txn" => micros(input, "append").map(|micro| (micro.get(1), &micro[2])).collect(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns the values that must have been written before an operation could get its answer.
-    fn required_values<'a>(&self, operation: &'a Operation) -> Vec<WrittenValue<'a>> {
-        if !self.properties.shows_written_values {
-            return Vec::new();
-        }
-        let Some((answer, _)) = answer_and_end(operation) else { return Vec::new() };
-
-        let items = |list: &'a Value| list.as_array().into_iter().flatten();
-        let without_list = |value: &'a Value| -> WrittenValue<'a> { (None, value) };
-        let is_set = self.properties.object == Object::Set;
-        let mut required_values: Vec<WrittenValue<'a>> = Vec::new();
-
-        match operation.f.as_str() {
-            "cas" => required_values.push(without_list(&operation.input[0])),
-            "read" if is_set && answer.is_array() => {
-                required_values.extend(items(answer).map(without_list))
-            }
-            "drain" => required_values.extend(items(answer).map(without_list)),
-            "read" | "dequeue" => required_values.push(without_list(answer)),
-            "contains" if answer.as_bool() == Some(true) => {
-                required_values.push(without_list(&operation.input))
-            }
-            "txn" => {
-                // A read is `["r", list, items]`.
-                for read in micros(answer, "r") {
-                    required_values.extend(items(&read[2]).map(|item| (read.get(1), item)));
-                }
-            }
-            _ => {}
-        }
-
-        // Null means that there was no value, which needs no writer.
-        required_values.retain(|(_, value)| !value.is_null());
-        required_values
     }
 
     /// Describes an operation with its process and node: `write 38 (c1 → n2)`.

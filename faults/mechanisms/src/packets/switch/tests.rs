@@ -4,8 +4,9 @@ use super::*;
 use crate::netns::address;
 use crate::packets::frame::{ACK, SYN, Segment};
 use crate::packets::lane::QUEUE_LIMIT_BYTES;
-use faults::{Disturbance, FlapPeriod, Pace};
+use faults::{ClientRule, Disturbance, FlapPeriod, Heal, Pace, Random};
 use history::NodeId;
+use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 

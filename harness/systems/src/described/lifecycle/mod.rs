@@ -3,7 +3,11 @@
 //! A node gets its files, is prepared, starts, and becomes ready. The cluster is then set up once. After a kill, a
 //! node may start with another command. This module only says what each step is; the deployment and the engine decide
 //! when it happens.
+//!
+//! `own_faults` has the commands of the file's faults, and `accounts` the users that nodes run as.
 
+mod accounts;
+mod own_faults;
 mod placeholders;
 mod secrets;
 
@@ -11,19 +15,17 @@ use super::command::{Command, OWN_CONTAINER};
 use super::file::Description;
 use super::file::kinds::KindKeys;
 use super::file::lifecycle::{NodeKeys, Ready};
-use super::file::own_faults::{INJECTED, OwnFault, PEER};
-use super::template::{self, CERTIFICATES, SHARED};
+use super::template::{CERTIFICATES, SHARED};
 use super::values::Values;
 use super::variant::Variant;
 use crate::compose::{Container, Project};
 use crate::described::protocol::HostNames;
 use crate::process::{self, CommandOutput, Program};
 use crate::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Workplace};
-use faults::{CommandCall, Fault, OwnClass, OwnClasses};
+use accounts::is_root;
 use history::NodeId;
 use mechanisms::netns::NamespaceHandle;
 use parking_lot::Mutex;
-use records::values::exit::Failure;
 use records::{node_work_folder, shared_folder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -185,11 +187,6 @@ impl Lifecycle {
         self.uses_built_in(SHARED)
     }
 
-    /// Returns the users that nodes run as, other than that of the harness.
-    pub fn accounts(&self) -> impl Iterator<Item = &Account> {
-        self.accounts.values()
-    }
-
     /// Returns whether each node has a working directory of its own.
     pub fn has_folders(&self) -> bool {
         self.has_folders
@@ -316,81 +313,6 @@ impl Lifecycle {
         Some(RetriedCommand::on(host, command))
     }
 
-    /// Returns the classes of faults that the file defines.
-    pub(crate) fn own_classes(&self) -> OwnClasses {
-        self.description.own_faults.iter().map(|fault| fault.class).collect()
-    }
-
-    /// Returns the classes of the file that delete the data of nodes.
-    pub(super) fn deleting_classes(&self) -> impl Iterator<Item = &'static OwnClass> {
-        self.description
-            .own_faults
-            .iter()
-            .map(|fault| fault.class)
-            .filter(|class| class.deletes_data())
-    }
-
-    /// Returns the name of a class that deletes the data folder of nodes that never use it, if the file has one.
-    pub(super) fn class_deleting_nothing(&self) -> Option<&'static str> {
-        let uses_data = |kind: Option<&str>| match kind {
-            Some(kind) if self.description.kinds.len() > 1 => self.kind_uses(kind, "data"),
-            _ => self.uses("data"),
-        };
-        self.deleting_classes()
-            .find(|class| !uses_data(class.class().only_kind))
-            .map(|fault| fault.class().name)
-    }
-
-    /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.
-    pub fn kind_uses(&self, kind: &str, name: &str) -> bool {
-        let kinds = &self.description.kinds;
-        kinds.iter().filter(|candidate| candidate.name == kind).any(|kind| {
-            let environment =
-                kind.environment.values().chain(self.description.main().environment.values());
-            let mut texts = kind.files.iter().map(|file| &file.text).chain(environment);
-            texts.any(|text| template::names(text).contains(&name))
-                || kind.node_commands().any(|command| command.uses(name))
-        })
-    }
-
-    /// Returns how long the commands and the new preparation of one fault may take for one node.
-    pub fn longest_fault_commands(&self) -> Duration {
-        let longest_time = |fault: &OwnFault| {
-            let prepare =
-                if fault.class.deletes_data() { self.start_limit() } else { Duration::ZERO };
-            fault.commands.iter().map(|_| fault.limit).sum::<Duration>() + prepare
-        };
-        self.description.own_faults.iter().map(longest_time).max().unwrap_or_default()
-    }
-
-    /// Returns how long a command of a fault may take. `None` if there is nothing to do. Even without a command, a heal
-    /// ends what `inject` has left.
-    pub fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
-        let is_needed = call.step == faults::CommandStep::Heal || self.find_command(call).is_some();
-        if is_needed { self.find_fault(call).map(|fault| fault.limit) } else { None }
-    }
-
-    /// Returns a command of a fault, which runs beside its node. `peer` is the address of another node.
-    pub fn fault_command(
-        &self,
-        spec: &NodeSpec,
-        call: &CommandCall,
-        peer: Option<IpAddr>,
-    ) -> Option<RetriedCommand> {
-        let peer = peer.map(|address| address.to_string()).unwrap_or_default();
-        let values = self.node_values(spec).with([(PEER, &peer), (INJECTED, &call.injected)]);
-        Some(RetriedCommand(self.beside(spec, self.find_command(call)?, &values)))
-    }
-
-    fn find_fault(&self, call: &CommandCall) -> Option<&OwnFault> {
-        self.description.own_faults.iter().find(|fault| fault.class.class().name == call.class)
-    }
-
-    fn find_command(&self, call: &CommandCall) -> Option<&Command> {
-        let mut commands = self.find_fault(call)?.commands.iter();
-        commands.find(|(step, _)| *step == call.step).map(|(_, command)| command)
-    }
-
     /// Returns the user's own workload and check, for the current run.
     pub fn programs(&self) -> OwnPrograms {
         let own = |command: &Command| OwnCommand {
@@ -407,52 +329,6 @@ impl Lifecycle {
             check: keys.check.as_ref().map(own),
             template: keys.template.as_ref().map(|folder| self.description.here.join(folder)),
         }
-    }
-
-    /// Checks that the nodes can run as the user that the file names. Returns a warning if they run as another.
-    ///
-    /// # Errors
-    /// There is no such user, or it cannot reach the files that the nodes use.
-    pub(super) fn check_user(&self) -> Result<Option<String>, Failure> {
-        let mut kinds = self.description.kinds.iter();
-        kinds.try_fold(None, |warning, kind| Ok(warning.or(self.check_user_of(kind)?)))
-    }
-
-    /// Checks that the nodes of `kind` can run as its `user`. Returns a warning if they will run as the current user
-    /// instead, because the harness is not root.
-    fn check_user_of(&self, kind: &KindKeys) -> Result<Option<String>, Failure> {
-        let Some(user) = &kind.user else { return Ok(None) };
-        let system = &self.description.name;
-        let here = &self.description.here;
-        let found = Account::find(user);
-        // The harness already runs as that user, so there is nothing to switch.
-        if found.as_ref().is_some_and(|account| account.uid == nix::unistd::geteuid().as_raw()) {
-            return Ok(None);
-        }
-
-        if !is_root() {
-            return Ok(Some(format!(
-                "the nodes run as you, because only root can run them as `{user}`"
-            )));
-        }
-
-        let account = found.ok_or_else(|| {
-            Failure::usage(format!(
-                "system `{system}` runs as the user `{user}`, which does not exist"
-            ))
-            .hint("install the package that creates this user, or write `user = \"nobody\"`")
-        })?;
-
-        let mut commands = self.description.lifecycle.node_commands().chain(kind.node_commands());
-        let uses_here = self.texts_use("here") || commands.any(|command| command.uses("here"));
-        if uses_here && account.is_locked_out_of(here) {
-            let here = here.display();
-            return Err(Failure::usage(format!(
-                "the nodes of system `{system}` use `{{here}}`, but the user `{user}` may not enter {here}"
-            ))
-            .hint(format!("move the file to a subfolder, or allow it: `chmod o+x {here}`")));
-        }
-        Ok(None)
     }
 
     /// Fills in a command's placeholders and environment.
@@ -495,26 +371,6 @@ impl Lifecycle {
         command
     }
 
-    /// Returns a command that runs as the node's user. That user's own home may not exist, and all nodes would share
-    /// it.
-    fn as_node(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
-        let mut command = self.fill_with(command, values, more);
-        if let Some(Account { name, .. }) = values.node().and_then(|node| self.account(node)) {
-            let own = [
-                ("HOME", values.fill("{folder}")),
-                ("USER", name.clone()),
-                ("LOGNAME", name.clone()),
-            ];
-            // They come first, so that the file's `environment` overrides them.
-            command.env.splice(..0, own.map(|(name, value)| (name.to_owned(), value)));
-        }
-        command
-    }
-
-    fn account(&self, node: NodeId) -> Option<&Account> {
-        self.accounts.get(self.description.kind_of(node).user.as_ref()?)
-    }
-
     fn kind(&self, spec: &NodeSpec) -> &KindKeys {
         self.description.kind_of(spec.node)
     }
@@ -545,10 +401,6 @@ fn in_container(id: String, command: NodeCommand) -> NodeCommand {
     args.extend(command.env.iter().map(|(name, value)| format!("--env={name}={value}")));
     args.extend([id, command.program.display().to_string()].into_iter().chain(command.args));
     NodeCommand { program: "docker".into(), args, env: Vec::new() }
-}
-
-fn is_root() -> bool {
-    nix::unistd::geteuid().is_root()
 }
 
 /// Makes the path of a program independent of the working directory. A bare name stays, because it is looked up on
